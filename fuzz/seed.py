@@ -11,6 +11,7 @@ import seed_drivers
 import seed_extensions
 import seed_mesh
 import seed_paced
+import seed_promise
 import seed_resend
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -200,6 +201,7 @@ def client():
     yield from guarded()
     yield from seed_resend.client()
     yield from seed_paced.client()
+    yield from seed_promise.client()
     yield from seed_extensions.frames(b"\xe0" + words((SUBSCRIBED, 0)))
     carried = [(SUBSCRIBED, 0)]
     events = [(EVENT, 0, 0, seq) for seq in (0, 2, 1, 1, 5)] + [(EVENT, 0, 4, 1), (EVENT, 0, 8, 3)]
@@ -234,6 +236,7 @@ def station():
     yield from seed_backbone.inputs()
     yield from seed_resend.station()
     yield from seed_paced.station()
+    yield from seed_promise.station()
     yield from seed_extensions.frames(b"\xe0", b"\xf0" + seed_mesh.both(seed_mesh.OPEN))
 
 

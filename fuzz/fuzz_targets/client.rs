@@ -1,6 +1,7 @@
 //! A client connected to three hostile stations. Checks that:
 //!
-//! - each stream keeps rules 1 to 4 of the core's checker, and every loss is reported;
+//! - each stream passes the core's checker, also across commits and restarts;
+//! - every loss is reported, and a client with room gives up no number early;
 //! - timers make progress, paused links can resume and tables stay within their limits;
 //! - resending ends with an outcome for every publication;
 //! - credit never falls and never exceeds the reader's queue;
@@ -11,12 +12,14 @@
 //! delivered, only live keys decrypt, and a group's publications are always sealed.
 //!
 //! Input: an options byte, chunk lengths, then steps (`steps.rs`, `history_steps.rs`). Step kinds
-//! that stations do not use become application calls.
+//! that stations do not use become application calls. The first station and the last accept the
+//! first subscription at once, so that most scripts deliver facts.
 
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use tidings::internal::fakes::{entropy, fake_signer};
+use tidings::internal::fakes::{START, entropy, fake_signer};
+use tidings::wire::Positions;
 use tidings::{
     Batches, Client, ClientConfig, ClientLimits, Duration, Instant, Mode, Now, OnFull, Publish,
     Refusal, Seed, Sources, Start, Subscribe, WallMs,
@@ -42,6 +45,10 @@ fn limits(setup: Options) -> ClientLimits {
     limits.lanes = if tight { 6 } else { 4096 };
     limits.resting_lanes = if tight { 4 } else { 4096 };
     limits.dedup_entries = 64;
+    if setup.forgetful {
+        (limits.dedup_entries, limits.recent_facts) = (16, 2);
+        limits.lane_epochs = 2;
+    }
     limits.queue_capacity = if tight { 8 } else { 1024 };
     limits.order_max_buffer = 8;
     limits.publish_window = 4;
@@ -71,7 +78,23 @@ const MAX_FRAME: u32 = 1024;
 
 const RESEND_FOR: Duration = Duration::from_secs(40);
 
-fn client(setup: Options, limits: ClientLimits) -> (Client, Promise) {
+/// The step kinds that this target takes from the pings.
+const NUMBERS: u8 = 0xd4;
+const COMMIT: u8 = 0xe4;
+const RESTART: u8 = 0xf4;
+/// The step kind with which the first station accepts a subscription.
+const ACCEPT: u8 = 0x0b;
+
+/// What the application knows about each of its readers.
+type Subscriptions = Vec<Subscription>;
+
+struct Subscription {
+    request: Subscribe,
+    /// The last position, and the model of the reader that resumes from it.
+    saved: Option<(Vec<u8>, Reader)>,
+}
+
+fn client(setup: Options, promise: &mut Promise, now: Now) -> Client {
     let mut config = ClientConfig::new(fake_signer(5))
         .allow_local(true)
         .batches(Batches::Accept)
@@ -84,13 +107,9 @@ fn client(setup: Options, limits: ClientLimits) -> (Client, Promise) {
     if setup.resending {
         config = config.resend_for(RESEND_FOR);
     }
-    let (promise, config) = Promise::new(node(5), config);
-    let config = config.limits(limits).build().expect("limits of this file");
-    let now = Now::new(Instant::ORIGIN, tidings::internal::fakes::START);
-    (
-        Client::new(config, Seed::new([3; 32]), entropy(4), now),
-        promise,
-    )
+    let config = promise.start_run(config).limits(limits(setup));
+    let config = config.build().expect("limits of this file");
+    Client::new(config, Seed::new([3; 32]), entropy(4), now)
 }
 
 fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'a> {
@@ -102,53 +121,90 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
         refusal_ttl_ms: limits.sources.refusal_ttl_ms,
     };
     let (max_bytes, window) = (limits.worst_case_bytes(), limits.queue_capacity as u64);
-    let (client, promise) = client(setup, limits);
+    let mut promise = Promise::new(node(5), &limits);
+    let client = client(setup, &mut promise, Now::new(Instant::ORIGIN, START));
     let mut harness = Harness::new(Subject::Client(Box::new(client)), style, setup, asked);
     harness.promise = Some(promise);
     harness.max_bytes = (max_bytes, 0);
     harness.credits.window = Some(window);
+    let mut all = Subscriptions::new();
     if setup.guarded {
         harness.join(0, None);
-        subscribe(&mut harness, 0, 8, 0);
-    } else {
-        subscribe(&mut harness, 0, 0, 0);
     }
-    harness.wait(0, 0);
-    for at in 0..LINKS {
-        harness.connect(at, 0);
-    }
+    all.extend(subscribe(&mut harness, 0, 8, 1));
+    connect(&mut harness);
     steps::steps(data, |kind, bytes, raw| {
-        if !steps::common(&mut harness, kind, bytes, raw) {
-            match kind {
-                0xf0.. if setup.guarded => guarded(&mut harness, kind, bytes),
-                0xf0.. => local(&mut harness, bytes),
-                0x60.. if setup.paced && kind % 16 == 15 => slow_down(&mut harness, bytes),
-                0x60.. if setup.paced => _ = history_steps::step(&mut harness, kind, bytes),
-                _ => steps::station(&mut harness, kind, bytes),
-            }
+        match kind {
+            NUMBERS => steps::numbers(&mut harness, bytes),
+            COMMIT => commit(&mut harness, &mut all, bytes[0]),
+            RESTART => restart(&mut harness, &mut all),
+            _ if steps::common(&mut harness, kind, bytes, raw) => {}
+            0xf0.. if setup.guarded => all.extend(guarded(&mut harness, kind, bytes)),
+            0xf0.. => all.extend(local(&mut harness, bytes)),
+            0x60.. if setup.paced && kind % 16 == 15 => slow_down(&mut harness, bytes),
+            0x60.. if setup.paced => _ = history_steps::step(&mut harness, kind, bytes),
+            _ => steps::station(&mut harness, kind, bytes),
         }
         harness.settle();
     });
     for reader in &mut harness.books.readers {
         reader.appetite = None;
     }
-    harness.wait(setup.last_wait_ms(), 0);
-    if setup.resending {
-        harness.wait(RESEND_FOR.as_millis() as u64, 0);
-        let unsettled = harness
-            .under
-            .client()
-            .map(|client| client.status().unsettled);
-        assert_eq!(unsettled, Some(0), "resending has no end");
+    harness.finish();
+    if let Some(client) = harness.under.client().filter(|_| setup.resending) {
+        assert_eq!(client.status().unsettled, 0, "resending has no end");
     }
-    harness.balance();
     harness
 }
 
-/// Makes an application call.
-fn local(harness: &mut Harness<'_>, [a, b, c]: [u8; 3]) {
+/// Opens the links of a new client. The last station is honest, and answers during a wait.
+fn connect(harness: &mut Harness<'_>) {
+    harness.wait(0, 0);
+    for at in 0..LINKS {
+        harness.connect(at, 0);
+    }
+    steps::station(harness, ACCEPT, [0; 3]);
+    harness.wait(0, 0);
+}
+
+/// Commits each reader whose bit in `skipped` is clear.
+fn commit(harness: &mut Harness<'_>, all: &mut Subscriptions, skipped: u8) {
+    for (index, subscription) in all.iter_mut().enumerate().take(8) {
+        if skipped >> index & 1 == 0
+            && let Some(saved) = harness.commit(index)
+        {
+            subscription.saved = Some(saved);
+        }
+    }
+}
+
+/// Starts a new client, which resumes the readers that have committed.
+fn restart(harness: &mut Harness<'_>, all: &mut Subscriptions) {
+    if all.iter().all(|it| it.saved.is_none()) {
+        return;
+    }
+    let setup = harness.setup;
+    harness.restart(|promise, now| client(setup, promise, now));
+    all.retain(|subscription| resume(harness, subscription).is_some());
+    connect(harness);
+}
+
+fn resume(harness: &mut Harness<'_>, subscription: &Subscription) -> Option<()> {
+    let (position, mut reader) = subscription.saved.clone()?;
+    let request = subscription.request.clone().resume_from(&position);
+    let request = request.expect("the client has written it");
+    let position = Positions::decode(&position).expect("the client has written it");
+    reader.is_exclusive |= !position.stations().is_empty();
+    if let Some(group) = reader.group {
+        harness.join(group, None);
+    }
+    open(harness, request, reader)
+}
+
+/// Makes an application call, and returns the subscription if it has made one.
+fn local(harness: &mut Harness<'_>, [a, b, c]: [u8; 3]) -> Option<Subscription> {
     match a % 4 {
-        0 => subscribe(harness, b, 0, if harness.setup.paced { c } else { 0 }),
+        0 => return subscribe(harness, b, 0, c),
         1 => harness.unsubscribe(usize::from(b % 4)),
         _ => {
             let topic = steps::TOPICS[usize::from(b % 4)];
@@ -160,13 +216,15 @@ fn local(harness: &mut Harness<'_>, [a, b, c]: [u8; 3]) {
             }
         }
     }
+    None
 }
 
 /// Lets a reader take only a few more items, or all of them again.
 fn slow_down(harness: &mut Harness<'_>, [a, b, _]: [u8; 3]) {
     let readers = &mut harness.books.readers;
-    let index = usize::from(b) % readers.len();
-    readers[index].appetite = (a < 128).then_some(a % 16);
+    if let Some(index) = usize::from(b).checked_rem(readers.len()) {
+        readers[index].appetite = (a < 128).then_some(a % 16);
+    }
 }
 
 /// Chooses the start of a history, and returns it with the earliest floor that it allows.
@@ -184,10 +242,10 @@ fn history(choice: u8, wall: WallMs) -> Option<(Start, WallMs)> {
 }
 
 /// Makes an application call or answers a question, in a guarded script.
-fn guarded(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) {
+fn guarded(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) -> Option<Subscription> {
     let groups = keys::PREFIXES.len();
     match kind {
-        0xf9 => subscribe(harness, b, a, c),
+        0xf9 => return subscribe(harness, b, a, c),
         0xfa => harness.unsubscribe(usize::from(b % 8)),
         0xfb => publish(harness, a, b, c),
         0xfc | 0xfd => harness.answer(a, b, c),
@@ -195,6 +253,7 @@ fn guarded(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) {
         _ if a % 4 == 0 => harness.leave(usize::from(b) % groups),
         _ => harness.answer(a, b, c),
     }
+    None
 }
 
 fn lasting(request: Publish, c: u8) -> Publish {
@@ -239,7 +298,7 @@ fn publish(harness: &mut Harness<'_>, a: u8, b: u8, c: u8) {
 
 /// `which` selects filter, mode and publisher list. `guard` selects source and group. `c`
 /// selects commits and history.
-fn subscribe(harness: &mut Harness<'_>, which: u8, guard: u8, c: u8) {
+fn subscribe(harness: &mut Harness<'_>, which: u8, guard: u8, c: u8) -> Option<Subscription> {
     let (now, setup) = (harness.now(), harness.setup);
     let mut from = (which & 1 == 1).then_some(node(10));
     let mut source = None;
@@ -264,10 +323,6 @@ fn subscribe(harness: &mut Harness<'_>, which: u8, guard: u8, c: u8) {
         (None, Some(one)) => Sources::Nodes(vec![one]),
         (None, None) => Sources::Open,
     };
-    if matches!(sources, Sources::Members | Sources::Invited) {
-        let trust = &mut harness.books.trust;
-        trust.reads_members(sources == Sources::Invited);
-    }
     let filter = filters[usize::from(which >> 1 & 3)];
     let mode = [Mode::Ordered, Mode::LatestOnly, Mode::AsArrives][usize::from(which >> 3) % 3];
     let full = [OnFull::Lag, OnFull::Disconnect, OnFull::Pause][usize::from(which >> 5) % 3];
@@ -286,20 +341,28 @@ fn subscribe(harness: &mut Harness<'_>, which: u8, guard: u8, c: u8) {
     if let Some((start, _)) = history {
         request = request.history(start);
     }
-    let named = group.and_then(|group| harness.asks.group(group));
-    if let Some(id) = named {
-        request = request.group(id);
+    let mut reader = Reader::new(filter, from, mode);
+    reader.source = source;
+    reader.is_exclusive = on_full == OnFull::Pause || history.is_some();
+    reader.floor = history.map(|(_, floor)| floor);
+    reader.group = group;
+    open(harness, request.clone(), reader)?;
+    let saved = None;
+    Some(Subscription { request, saved })
+}
+
+/// Subscribes, in the reader's group if this run of the client has joined that.
+fn open(harness: &mut Harness<'_>, mut request: Subscribe, mut reader: Reader) -> Option<()> {
+    match reader.group.and_then(|group| harness.asks.group(group)) {
+        Some(id) => request = request.group(id),
+        None => reader.group = None,
     }
-    if let Some(Ok(id)) = harness
-        .under
-        .client()
-        .map(|client| client.subscribe(now, request))
-    {
-        let mut reader = Reader::new(filter, from, mode);
-        reader.source = source;
-        reader.is_exclusive = on_full == OnFull::Pause || history.is_some();
-        reader.floor = history.map(|(_, floor)| floor);
-        reader.group = group.filter(|_| named.is_some());
-        harness.reads(id, reader);
+    if let (_, _, sources @ (Sources::Members | Sources::Invited)) = request.parts() {
+        let trust = &mut harness.books.trust;
+        trust.reads_members(*sources == Sources::Invited);
     }
+    let now = harness.now();
+    let id = harness.under.client()?.subscribe(now, request).ok()?;
+    harness.reads(id, reader);
+    Some(())
 }

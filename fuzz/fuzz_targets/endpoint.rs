@@ -1,6 +1,6 @@
 //! Calls an `Endpoint` in any order, against a real station with or without TLS. Checks that:
 //!
-//! - each submission has one result, and each fact arrives at most once, in order or marked late;
+//! - each submission has one result, and each stream passes the core's checker;
 //! - no epoch is used before it is stored, and no two requests for one stored value are open;
 //! - a station has one connection, every turn ends in a wait, and `finish` ends.
 //!

@@ -3,6 +3,8 @@
 //! and fails. Checks that:
 //!
 //! - each `routed` publication reaches every existing subscription once, or a `skipped` counts it;
+//! - only a gateway publishes as another node;
+//! - a stream is resumed from memory only if its replay is complete;
 //! - a peer's publication is delivered or reported, and never forwarded;
 //! - each event comes from the external log, and only a position in that log resumes;
 //! - no event exceeds the credit, and a paced subscription catches up once it has enough;
@@ -28,6 +30,8 @@ use tidings_fuzz::kept::Kept;
 use tidings_fuzz::mesh::{PEERS, Peers};
 use tidings_fuzz::options::Options;
 use tidings_fuzz::peer::{LINKS, key_of};
+use tidings_fuzz::resumes::Resumes;
+use tidings_fuzz::senders::Senders;
 use tidings_fuzz::{backbone_steps, history_steps, mesh_steps, node_steps, steps};
 
 fuzz_target!(|data: &[u8]| compare(data, harness));
@@ -35,11 +39,17 @@ fuzz_target!(|data: &[u8]| compare(data, harness));
 /// Longer than the life of a publication, so that the log can hold expired ones.
 const KEEP_FOR: Duration = Duration::from_secs(1100);
 
-fn limits(Options { tight, .. }: Options) -> StationLimits {
+/// The link that leads to a gateway. Only roomy scripts without peers have one.
+fn gateway(setup: Options) -> Option<usize> {
+    (!setup.tight && !setup.mesh).then_some(1)
+}
+
+fn limits(setup: Options) -> StationLimits {
+    let tight = setup.tight;
     let mut limits = StationLimits::default();
     limits.links = 4;
     limits.subscribed_realms = 2;
-    limits.topics = 3;
+    limits.topics = if setup.forgetful { 2 } else { 3 };
     limits.subscriptions_per_link = 4;
     limits.filters_per_link = 2;
     limits.ring_items = if tight { 8 } else { 1024 };
@@ -66,6 +76,9 @@ fn station(setup: Options, contents: Contents, now: Now, run: u8) -> Subject {
     if setup.mesh {
         let peers = (0..PEERS).map(|at| node(key_of(at)));
         config = peers.fold(config.mesh_name("fuzz"), StationConfig::peer);
+    }
+    if let Some(at) = gateway(setup) {
+        config = config.gateway(node(key_of(at)));
     }
     if setup.backbone {
         // A log with batch signatures refuses the subscribers that cannot verify them.
@@ -99,6 +112,8 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
     let peers = harness.books.peers;
     harness.kept = setup.kept.then(|| Kept::new(Disk::new(store), peers));
     harness.books.has_log = setup.backbone || setup.kept;
+    harness.resumes = (!harness.books.has_log && !setup.mesh).then(Resumes::default);
+    harness.senders = Some(Senders::new(peers, gateway(setup)));
     harness.books.has_copies = setup.backbone || setup.kept && setup.mesh;
     // Two commits, the tail and the pages may each exceed their share by a publication.
     let kept_bytes = limits.ring_bytes / 2 + 5 * limits.publication_bytes;
@@ -126,8 +141,7 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
         (disk.is_stalled, disk.store.is_full) = (false, false);
     }
     node_steps::grant_everything(&mut harness);
-    harness.wait(setup.last_wait_ms(), 0);
-    harness.balance();
+    harness.finish();
     harness
 }
 

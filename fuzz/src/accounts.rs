@@ -4,6 +4,7 @@
 //! Otherwise a notice (`Skipped`, `Unopened`, `Dropped`, `Lagged`, `Conflict`) or a counter of
 //! superseded, expired or refused publications must cover it. A reader of history is also owed the
 //! expired publications above its floor. The twin of a delivered publication counts as its copy.
+//! After a restart, a reader is owed the numbers that its last commit did not cover.
 //!
 //! A station must send each `routed` publication once and in offset order to every subscription
 //! that existed when it arrived. Otherwise a `skipped` frame must count it. On a backbone and in a
@@ -20,6 +21,7 @@ use tidings::{Item, Mode, NodeId, Notice, Now, PublicationHash, SubscriptionStat
 use crate::draft::{Lookup, Sent};
 use crate::expiry::Expiry;
 use crate::keys;
+use crate::lanes::Lanes;
 use crate::peer::LINKS;
 use crate::reader::Reader;
 use crate::trust::Trust;
@@ -105,6 +107,8 @@ pub struct Books {
     /// Whether output is drained immediately and no table evicts.
     pub at_once: bool,
     pub roomy: bool,
+    /// Whether a client has too few digests to tell every conflict from a copy.
+    pub forgets_digests: bool,
     /// Whether the station reads an external or a kept log, which loses entries without counting.
     pub has_log: bool,
     /// Whether that log may hold a live publication several times.
@@ -115,6 +119,7 @@ pub struct Books {
     pub made: BTreeMap<Vec<u8>, Option<usize>>,
     pub forged: BTreeSet<Vec<u8>>,
     genuine: BTreeMap<PublicationHash, Sent>,
+    lanes: Lanes,
     /// Keyed by the encoded object.
     objects: Lookup<Vec<u8>, PublicationHash>,
     /// Every publication accepted so far, by the exclusive reader that judges its copies.
@@ -129,9 +134,49 @@ pub struct Books {
 }
 
 impl Books {
-    pub fn signed(&mut self, object: &[u8], sent: Sent) {
-        self.genuine.insert(sent.hash, sent);
-        self.objects.insert(object.to_vec(), sent.hash);
+    pub fn signed(&mut self, object: &[u8], sent: Sent, now: Now) {
+        if self.genuine.insert(sent.hash, sent).is_none() {
+            self.objects.insert(object.to_vec(), sent.hash);
+            self.lanes.signed(sent, now);
+        }
+    }
+
+    /// The reader that resumes from a commit of this one, if that is made now.
+    pub fn successor(&self, index: usize) -> Reader {
+        let reader = &self.readers[index];
+        let mut next = reader.resumed();
+        // These readers can pass a number without naming it.
+        let is_vague = reader.counted > 0
+            || reader.mode == Mode::LatestOnly
+            || reader.source.is_some()
+            || reader.group.is_some();
+        for sent in self.genuine.values() {
+            let is_passed = reader.seen.contains(&sent.hash)
+                || self.latest > sent.until
+                || sent.seal.is_some()
+                || self.trust.covering(sent.topic).is_some();
+            if is_vague || is_passed {
+                next.pass(sent, if is_vague { 1 } else { sent.seq });
+            }
+        }
+        next
+    }
+
+    /// Forgets all that a client loses in a crash.
+    pub fn restart(&mut self) {
+        let before = std::mem::take(self);
+        *self = Self {
+            at_once: before.at_once,
+            roomy: before.roomy,
+            forgets_digests: before.forgets_digests,
+            forged: before.forged,
+            genuine: before.genuine,
+            lanes: before.lanes,
+            objects: before.objects,
+            latest: before.latest,
+            ..Self::default()
+        };
+        self.expiry.was_set_back = before.expiry.was_set_back;
     }
 
     /// Records a frame's arrival. A paused machine reads it later.
@@ -273,7 +318,8 @@ impl Books {
         let is_new = self.known.insert((scope, sent.hash));
         // A reader of history recognises the copy of an expired publication by its number alone.
         let number = (scope, sent.publisher, sent.topic, sent.epoch, sent.seq);
-        let is_new = (self.numbers.insert(number) || now.wall <= sent.until) && is_new;
+        let is_compared = now.wall <= sent.until && !self.forgets_digests;
+        let is_new = (self.numbers.insert(number) || is_compared) && is_new;
         if !is_new || !is_due || sent.one || topic::is_system(sent.topic) {
             return;
         }
@@ -281,8 +327,12 @@ impl Books {
             // A `latest_only` lane does not count an overtaken publication that it may not deliver.
             let is_moot =
                 reader.mode == Mode::LatestOnly && sent.ttl_ms.is_some() && now.wall > sent.until;
-            if reader.scope(index) == scope && reader.wants(&sent) && !is_moot {
+            let is_owed = reader.wants(&sent) && !is_moot && !reader.has_passed(&sent);
+            if reader.scope(index) == scope && is_owed {
                 reader.expected.push((sent, now.mono.as_micros()));
+                if self.roomy && reader.was_skipped(&sent) && self.lanes.keeps_holes(&sent, now) {
+                    reader.overdue.insert(sent.hash);
+                }
             }
         }
     }
@@ -415,9 +465,14 @@ impl Books {
         match item {
             Item::Fact(fact) => {
                 let hash = fact.hash();
-                assert!(self.genuine.contains_key(&hash), "nobody signed it");
+                // The checker reports any other fact.
+                let Some(sent) = self.genuine.get(&hash) else {
+                    return;
+                };
+                if self.roomy {
+                    self.lanes.check_fact(reader, sent, fact.late(), now);
+                }
                 reader.seen.insert(hash);
-                let sent = &self.genuine[&hash];
                 self.expiry.handed(index, reader, sent, fact);
                 self.trust.handed(reader, sent, fact, now, self.at_once);
             }
@@ -453,6 +508,7 @@ impl Books {
                     assert!(is_owed, "`CaughtUp` was not owed");
                     reader.is_caught_up = true;
                 }
+                Notice::Resynced { of } if self.roomy => self.lanes.check_resynced(of),
                 Notice::Ended { .. } => reader.ended = true,
                 _ => {}
             },
@@ -476,7 +532,7 @@ impl Books {
         for (sent, at) in expected {
             let mut seen = reader.seen.iter().map(|hash| &self.genuine[hash]);
             let is_delivered = seen.any(|seen| seen.hash == sent.hash || seen.is_twin_of(sent));
-            if is_delivered || reader.was_skipped(sent) {
+            if is_delivered || reader.was_skipped(sent) && !reader.overdue.contains(&sent.hash) {
                 continue;
             }
             let told = unopened.get_mut(&sent.name());

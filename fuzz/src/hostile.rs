@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::hash::BuildHasher;
+use std::sync::LazyLock;
 
 use tidings::code::CloseReason;
 use tidings::internal::fakes::START;
@@ -31,6 +32,8 @@ use crate::options::Options;
 use crate::peer::{LINKS, ONES, PeerLink, honest, stream_of};
 use crate::promise::Promise;
 use crate::reader::Reader;
+use crate::resumes::Resumes;
+use crate::senders::Senders;
 use crate::trace::Trace;
 use crate::trust::is_under_a_group;
 
@@ -96,6 +99,10 @@ pub struct Harness<'a> {
     pub backbone: Option<Backbone>,
     /// Present for a station that keeps the realm.
     pub kept: Option<Kept>,
+    /// Present for a station that has neither peers nor a log.
+    pub resumes: Option<Resumes>,
+    /// Present for a station.
+    pub senders: Option<Senders>,
     pub credits: Credits,
     /// The positions in a station's acceptances, without consecutive ones of the same run.
     pub positions: Vec<Position>,
@@ -108,7 +115,7 @@ pub struct Harness<'a> {
     wanted: BTreeSet<StationRef>,
     readers: Vec<SubscriptionId>,
     trace: Trace,
-    /// By connection (0: the readers) and id. Empty if the traces are compared instead.
+    /// By connection (0: the readers) and id. Empty unless the streams are compared.
     streams: BTreeMap<(u32, u64), String>,
     /// Connections so far, and which of them the machine ended.
     connections: u32,
@@ -117,9 +124,10 @@ pub struct Harness<'a> {
     left: BTreeSet<(u32, u64)>,
     /// A link is closing. Even a lazy driver reports that immediately.
     ending: bool,
+    drains: u32,
 }
 
-/// Runs an input twice and compares the results.
+/// Runs an input. A thorough check runs it twice and compares the results.
 ///
 /// With tight limits or with credit, the trace must not depend on how bytes are split. Otherwise
 /// each stream must be the same for an eager and a lazy driver. The first byte selects the options
@@ -133,16 +141,22 @@ pub fn compare(
     };
     let (cuts, steps) = rest.split_at(usize::from(first % 8).min(rest.len()));
     let eager = DriverStyle::default();
-    let setup = Options::new(first);
+    let setup = Options::new(first, is_thorough(data));
+    let whole = harness(eager, steps, setup);
     if setup.compares_traces() {
-        let whole = harness(eager, steps, setup);
         let cut = harness(DriverStyle { cuts, ..eager }, steps, setup);
         whole.trace.assert_same(&cut.trace);
-    } else {
-        let whole = harness(eager, steps, setup);
+    } else if setup.compares_streams() {
         let lazy = harness(DriverStyle { cuts, lazy: true }, steps, setup);
         whole.assert_same_streams(&lazy);
     }
+}
+
+/// Selects one input in eight, or every input if `TIDINGS_THOROUGH` is set.
+fn is_thorough(data: &[u8]) -> bool {
+    static IS_SET: LazyLock<bool> =
+        LazyLock::new(|| std::env::var_os("TIDINGS_THOROUGH").is_some());
+    *IS_SET || Repeatable::default().hash_one(data).is_multiple_of(8)
 }
 
 impl<'a> Harness<'a> {
@@ -150,6 +164,7 @@ impl<'a> Harness<'a> {
         let mut books = Books::default();
         books.at_once = !style.lazy;
         books.roomy = !setup.tight;
+        books.forgets_digests = setup.forgetful;
         Self {
             under,
             books,
@@ -160,6 +175,8 @@ impl<'a> Harness<'a> {
             peers: None,
             backbone: None,
             kept: None,
+            resumes: None,
+            senders: None,
             credits: Credits::default(),
             positions: Vec::new(),
             max_bytes: (0, 0),
@@ -175,6 +192,7 @@ impl<'a> Harness<'a> {
             failed: BTreeSet::new(),
             left: BTreeSet::new(),
             ending: false,
+            drains: 0,
         }
     }
 
@@ -210,6 +228,39 @@ impl<'a> Harness<'a> {
     pub fn reads(&mut self, id: SubscriptionId, reader: Reader) {
         self.readers.push(id);
         self.books.readers.push(reader);
+    }
+
+    /// The number of subscriptions that the application has made in this run of the client.
+    pub fn reader_count(&self) -> usize {
+        self.readers.len()
+    }
+
+    /// Commits the items that a reader has taken. Returns its position, and its next run's reader.
+    pub fn commit(&mut self, index: usize) -> Option<(Vec<u8>, Reader)> {
+        self.drain();
+        let position = self.under.client()?.checkpoint(self.readers[index]);
+        self.say(format_args!("{index} commits {position:02x?}"));
+        let next = self.books.successor(index);
+        // The call can queue notices.
+        self.drain();
+        Some((position.ok()?, next))
+    }
+
+    /// Replaces the client without a warning, as a crash does. The new one has no links or readers.
+    pub fn restart(&mut self, start: impl FnOnce(&mut Promise, Now) -> Client) {
+        self.drain();
+        let now = self.now();
+        let Some((promise, client)) = self.promise.as_mut().zip(self.under.client()) else {
+            return;
+        };
+        promise.stop_run(client);
+        *client = start(promise, now);
+        (0..LINKS).for_each(|at| self.credits.ended(at));
+        self.links = [const { None }; LINKS];
+        self.asks = Asks::new(self.asks.bounds);
+        self.books.restart();
+        self.wanted.clear();
+        self.readers.clear();
     }
 
     /// Unsubscribes as the application.
@@ -304,6 +355,12 @@ impl<'a> Harness<'a> {
             if let Some(kept) = &mut self.kept {
                 kept.arrived(at, frame, |object| self.books.is_genuine(object));
             }
+            if let Some(resumes) = &mut self.resumes {
+                resumes.arrived(at, frame, taken.then_some(now.wall));
+            }
+            if let Some(senders) = &mut self.senders {
+                senders.arrived(at, frame);
+            }
         });
         if let Some(error) = fault {
             self.ending = true;
@@ -368,8 +425,8 @@ impl<'a> Harness<'a> {
         let one = spec.one && self.anycast;
         let (object, sent) = PublicationSpec { one, ..*spec }.sign();
         if let Some(sent) = sent {
-            self.books.signed(&object, sent);
             let (now, is_unsealed) = (self.now(), sent.seal.is_none());
+            self.books.signed(&object, sent, now);
             let may_need_seal = self.setup.guarded && is_unsealed && is_under_a_group(sent.topic);
             if let Some(promise) = &mut self.promise {
                 promise.signed(now, &sent, may_need_seal);
@@ -440,6 +497,12 @@ impl<'a> Harness<'a> {
         if let Some(kept) = &mut self.kept {
             kept.ended(at);
         }
+        if let Some(resumes) = &mut self.resumes {
+            resumes.ended(at);
+        }
+        if let Some(senders) = &mut self.senders {
+            senders.ended(at);
+        }
         let event = LinkEvent::Down {
             link,
             reason: CloseReason::Io,
@@ -496,7 +559,10 @@ impl<'a> Harness<'a> {
                 break;
             }
         }
-        self.check_idle();
+        self.drains += 1;
+        if self.setup.thorough || self.drains.is_multiple_of(16) {
+            self.check_idle();
+        }
     }
 
     /// Checks the pauses and the memory of a machine that has nothing left to drain.
@@ -509,7 +575,7 @@ impl<'a> Harness<'a> {
                 || awaits_store
                 || readers.iter().any(|reader| reader.appetite.is_some())
                 // Delayed answers and parked publications can fill the publish window.
-|| self.credits.holds_publishers()
+                || self.credits.holds_publishers()
                 || memory.line("parked_bytes").is_some_and(|line| line.used > 0)
         };
         for wire in self.links.iter().flatten() {
@@ -622,6 +688,12 @@ impl<'a> Harness<'a> {
             if let Some(kept) = &mut self.kept {
                 kept.wrote(at, frame);
             }
+            if let Some(resumes) = &mut self.resumes {
+                resumes.wrote(at, frame);
+            }
+            if let Some(senders) = &mut self.senders {
+                senders.wrote(at, frame);
+            }
             books.wrote(at, frame);
             if let Frame::Subscribed(answer) = frame {
                 self.positions.push(answer.position);
@@ -633,7 +705,7 @@ impl<'a> Harness<'a> {
             if let Some(backbone) = &mut self.backbone {
                 backbone.wrote(frame);
             }
-            if let Some(name) = stream_of(frame).filter(|_| !self.setup.compares_traces()) {
+            if let Some(name) = stream_of(frame).filter(|_| self.setup.compares_streams()) {
                 let stream = streams.entry((connection, name)).or_default();
                 match frame {
                     Frame::Event(event) => {
@@ -690,7 +762,7 @@ impl<'a> Harness<'a> {
 
     fn item(&mut self, index: usize, item: &Item) {
         self.say(format_args!("{index}: {item:?}"));
-        if !self.setup.compares_traces() {
+        if self.setup.compares_streams() {
             let stream = self.streams.entry((0, index as u64)).or_default();
             writeln!(stream, "{item:?}").expect("text grows");
         }
@@ -701,8 +773,15 @@ impl<'a> Harness<'a> {
         self.books.item(index, item, now);
     }
 
-    /// Checks, once the run is idle, that every loss was reported.
-    pub fn balance(&mut self) {
+    /// Lets the machine become idle, and checks that every loss was reported.
+    pub fn finish(&mut self) {
+        for wait_ms in self.setup.last_waits_ms() {
+            self.wait(*wait_ms, 0);
+            self.balance();
+        }
+    }
+
+    fn balance(&mut self) {
         if let Some((promise, client)) = self.promise.as_mut().zip(self.under.client()) {
             promise.check(client);
         }

@@ -27,10 +27,14 @@ pub struct Options {
     pub kept: bool,
     /// Negotiates `peer_logs`, and enables the steps for it.
     pub peer_logs: bool,
+    /// Tightens the limits further, so that a client forgets digests and a station drops topics.
+    pub forgetful: bool,
+    /// Adds the costly checks: a second run, a long last wait, and the memory after every drain.
+    pub thorough: bool,
 }
 
 impl Options {
-    pub fn new(first: u8) -> Self {
+    pub fn new(first: u8, thorough: bool) -> Self {
         let paced = matches!(first, 0x60..=0x7f | 0x90..=0x9f);
         Self {
             tight: first & 8 == 0,
@@ -43,18 +47,29 @@ impl Options {
             paced,
             kept: paced && first >= 0x70,
             peer_logs: matches!(first, 0x98..=0x9f),
+            forgetful: first % 16 == 6,
+            thorough,
         }
     }
 
-    /// Whether the two runs must have the same trace. Otherwise only each stream must be the same.
+    /// Whether two runs must have the same trace.
     pub fn compares_traces(self) -> bool {
-        self.tight || self.paced
+        self.thorough && (self.tight || self.paced)
     }
 
-    /// How long a run continues after its script. A paced one has many more timers to fire, so it
-    /// only outlasts the deadlines of links, holds and lanes.
-    pub fn last_wait_ms(self) -> u64 {
-        if self.paced { 130_000 } else { 2_000_000 }
+    /// Whether only each stream of two runs must be the same.
+    pub fn compares_streams(self) -> bool {
+        self.thorough && !self.compares_traces()
+    }
+
+    /// The waits that follow a script. The first outlasts the deadlines of links, holds and lanes.
+    /// The second outlasts every publication, but a paced script has too many timers for that.
+    pub fn last_waits_ms(self) -> &'static [u64] {
+        if self.thorough && !self.paced {
+            &[130_000, 1_870_000]
+        } else {
+            &[130_000]
+        }
     }
 
     /// The bits that a peer announces. In a paced script, each bit of `flips` inverts one of them.

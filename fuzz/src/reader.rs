@@ -6,8 +6,11 @@ use tidings::{Mode, NodeId, PublicationHash, WallMs, topic};
 
 use crate::draft::{Name, Sent};
 
+/// A publisher, a topic, an epoch, and the first and the last number.
+pub type Range = (NodeId, String, u64, u64, u64);
+
 /// A local subscription, with its expected and delivered publications.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Reader {
     pub filter: &'static str,
     /// The only admitted publisher, if the subscription has a list.
@@ -26,8 +29,11 @@ pub struct Reader {
     /// Each publication with its first arrival time in µs.
     pub expected: Vec<(Sent, u64)>,
     pub seen: BTreeSet<PublicationHash>,
-    /// (publisher, topic, epoch, first, last)
-    pub skipped: Vec<(NodeId, String, u64, u64, u64)>,
+    pub skipped: Vec<Range>,
+    /// The publications that have arrived after their `Skipped`, and are still owed.
+    pub overdue: BTreeSet<PublicationHash>,
+    /// The numbers that the position of an earlier run may cover. `None` in the first run.
+    pub passed: Option<Vec<Range>>,
     pub unopened: BTreeMap<Name, usize>,
     /// Publications that notices count without naming them.
     pub counted: u64,
@@ -51,12 +57,45 @@ impl Reader {
             expected: Vec::new(),
             seen: BTreeSet::new(),
             skipped: Vec::new(),
+            overdue: BTreeSet::new(),
+            passed: None,
             unopened: BTreeMap::new(),
             counted: 0,
             is_caught_up: false,
             ended: false,
             left: false,
         }
+    }
+
+    /// The same subscription in the next run. Only a reader of history keeps its holes open.
+    pub fn resumed(&self) -> Self {
+        let mut passed = self.passed.clone().unwrap_or_default();
+        if self.floor.is_none() {
+            passed.extend_from_slice(&self.skipped);
+        }
+        Self {
+            source: self.source.clone(),
+            group: self.group,
+            is_exclusive: self.is_exclusive,
+            // The stations have chosen the time in the position.
+            floor: self.floor.map(|_| WallMs::new(0)),
+            passed: Some(passed),
+            ..Self::new(self.filter, self.from, self.mode)
+        }
+    }
+
+    /// Records that the position may cover the numbers from `first` to that of `sent`.
+    pub fn pass(&mut self, sent: &Sent, first: u64) {
+        if let Some((passed, epoch)) = self.passed.as_mut().zip(sent.epoch) {
+            let range = (sent.publisher, sent.topic.into(), epoch, first, sent.seq);
+            if !passed.contains(&range) {
+                passed.push(range);
+            }
+        }
+    }
+
+    pub fn has_passed(&self, sent: &Sent) -> bool {
+        sent.epoch.is_some() && self.passed.iter().any(|passed| covers(passed, sent))
     }
 
     /// Returns the reader's own index if it is exclusive.
@@ -75,13 +114,15 @@ impl Reader {
     }
 
     pub fn was_skipped(&self, sent: &Sent) -> bool {
-        self.skipped
-            .iter()
-            .any(|(publisher, topic, epoch, first, last)| {
-                *publisher == sent.publisher
-                    && topic == sent.topic
-                    && sent.epoch.is_none_or(|sent| sent == *epoch)
-                    && (*first..=*last).contains(&sent.seq)
-            })
+        covers(&self.skipped, sent)
     }
+}
+
+fn covers(ranges: &[Range], sent: &Sent) -> bool {
+    ranges.iter().any(|(publisher, topic, epoch, first, last)| {
+        *publisher == sent.publisher
+            && topic == sent.topic
+            && sent.epoch.is_none_or(|sent| sent == *epoch)
+            && (*first..=*last).contains(&sent.seq)
+    })
 }

@@ -22,6 +22,9 @@ pub const FILTERS: [&str; 6] = ["a/b", "a/*", "**", "a/b/**", "d", "bad//filter"
 const SIGNED_EVERY_MS: i64 = 600_000;
 /// Ages of publications in ms. They expire after 900 s, or after 301 s with a time to live.
 const AGES: [u64; 8] = [0, 0, 0, 0, 299_000, 600_000, 1_200_000, 86_400_000];
+/// The starts of runs, in seconds after the script's. The last is so late that its numbers are owed
+/// from 1, and 0 stands for no epoch.
+const EPOCHS_S: [u64; 8] = [0, 1, 2, 3, 4, 5, 6, 600];
 /// Waits in ms.
 const WAITS: [u64; 8] = [1, 20, 250, 1_000, 10_000, 31_000, 130_000, 1_000_000];
 
@@ -93,13 +96,18 @@ pub fn common(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3], raw: &[u8
 /// Sends a frame as a station.
 pub fn station(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) {
     let (at, id) = (link(kind), 1 + u64::from(a % 6));
+    // An answer to a publication may name any id.
+    let mut id = if kind % 16 == 15 {
+        id
+    } else {
+        likely_id(harness, a, 6)
+    };
     match kind % 16 {
         9 | 10 => {
             let mut spec = spec(harness, 10 + u64::from(b / 64), b, c);
-            let mut id = id;
             if harness.setup.guarded && kind % 16 == 10 {
                 spec.seal = Some(seal(harness, a / 5, spec.other));
-                id = 1 + u64::from(a % 5);
+                id = likely_id(harness, a, 5);
             }
             let publication = harness.publication(&spec);
             let via = if b & 16 == 0 { Via::Direct } else { Via::Mesh };
@@ -168,6 +176,46 @@ pub fn station(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) {
                 }),
             );
         }
+    }
+}
+
+/// Chooses one of the first `count` ids. An id that the client has not used ends the link, so most
+/// choices stay within the number of its subscriptions.
+fn likely_id(harness: &Harness<'_>, choice: u8, count: u8) -> u64 {
+    let used = match harness.reader_count() {
+        used @ 1.. if choice < 240 => used as u64,
+        _ => u64::MAX,
+    };
+    1 + u64::from(choice % count) % used
+}
+
+/// Sends consecutive numbers as a station, with a recent date and one of eight epochs.
+///
+/// `a` selects the subscription, the topic and the count, `b` the epoch, the kind of publication
+/// and the link, and `c` the first number.
+pub fn numbers(harness: &mut Harness<'_>, [a, b, c]: [u8; 3]) {
+    let (at, id) = (
+        [2, 0, 1, 2][usize::from(b >> 6)],
+        likely_id(harness, a % 8, 6),
+    );
+    // Without an epoch, a jump looks like a restart.
+    let first = 1 + u64::from(c % 64) + [0, 0, 20_000, 40_000][usize::from(c >> 6)];
+    for seq in (first..).take(burst(a >> 6)) {
+        let spec = PublicationSpec {
+            epoch: EPOCHS_S[usize::from(b % 8)],
+            seq,
+            other: b & 8 != 0,
+            one: b & 48 == 48,
+            at: signed_at(harness, 0),
+            ..spec(harness, 10 + u64::from(a >> 5 & 1), a >> 3 & 3, 0)
+        };
+        let event = Event {
+            id,
+            via: Via::Direct,
+            offset: seq,
+            publication: &harness.publication(&spec),
+        };
+        harness.frame(at, &Frame::Event(event));
     }
 }
 

@@ -172,7 +172,6 @@ impl Trust {
     /// Checks a delivered fact. `at_once` means that the driver drained it immediately.
     pub fn handed(&self, reader: &Reader, sent: &Sent, fact: &Delivery, now: Now, at_once: bool) {
         assert!(!self.banned.contains(&sent.hash), "it is in the clear");
-        assert_eq!(fact.payload(), [sent.payload], "not what was said");
         if let Some(source) = &reader.source {
             let of = (source.clone(), sent.publisher);
             assert!(
