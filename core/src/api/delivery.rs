@@ -1,4 +1,7 @@
-//! A delivered publication: the received bytes and views into them.
+//! `Delivery`, the verified publication that a subscriber's program receives.
+//!
+//! It keeps the bytes as they arrived, and its methods return parts of them. Cloning it for several
+//! subscriptions therefore copies no payload.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -137,6 +140,11 @@ impl Delivery {
 
     pub(crate) fn check_dates(&self, freshness: Freshness) -> Result<(), ObjectFault> {
         freshness.check(self.published_at, self.expires_at)
+    }
+
+    #[inline]
+    pub(crate) fn has_outlived_ttl(&self, wall: WallMs) -> bool {
+        Freshness::at(wall).has_outlived_ttl(self.has_ttl, self.expires_at)
     }
 
     fn view(&self, range: &Range<u32>) -> &[u8] {

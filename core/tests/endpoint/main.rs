@@ -4,15 +4,21 @@ mod application;
 mod bed;
 mod beyond_facts;
 mod checker;
+mod clocks;
+mod clones;
 mod driver;
 mod driving;
 mod idle;
 mod mobile;
 mod own_loop;
+mod positions;
 mod presence;
 mod random;
 mod random_faults;
 mod script;
+mod sleeping;
+mod valve;
+mod waiting;
 
 /// For `driver`, which a fuzz target also compiles without TLS.
 fn with_tls(setup: tidings::testbed::Setup) -> tidings::testbed::Setup {

@@ -1,4 +1,7 @@
-//! Calls that a driver makes on a client or station, beyond link I/O.
+//! `Hosted`, the trait through which a driver runs either a client or a station with the same code.
+//!
+//! It covers the calls that do not concern a link's bytes. A few helpers that the drivers share are
+//! here too.
 
 use std::time::Duration;
 
@@ -8,7 +11,7 @@ use tidings::{
     Answer, AskId, Client, GroupId, LinkId, LinkState, NodeId, Now, Station, StationRef, Subscribe,
 };
 
-use crate::random::top_up;
+use crate::random::{fresh_bytes, top_up};
 use crate::{StoreThreads, timeouts};
 
 /// A state machine that a driver can run.
@@ -66,7 +69,7 @@ impl Hosted for Client {
     }
 
     fn refresh_entropy(&mut self) {
-        top_up(|bytes| internal::add_system_entropy(self, bytes));
+        self.refresh_entropy_from(fresh_bytes);
     }
 
     fn close(&mut self, now: Now) {

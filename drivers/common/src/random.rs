@@ -1,4 +1,5 @@
-//! Keys, seeds and entropy from the operating system.
+//! Draws keys and seeds from the operating system's random source. The core has no source of its
+//! own, so the drivers supply these.
 
 use tidings::crypto::SecretKey;
 use tidings::{Entropy, Seed};
@@ -31,13 +32,7 @@ pub(crate) fn top_up(mix: impl FnOnce(&[u8; 32])) {
     }
 }
 
-/// A random number, or 0 if the operating system has no randomness.
-pub(crate) fn number() -> u64 {
-    getrandom::u64().unwrap_or(0)
-}
-
-/// Fresh bytes for an endpoint.
-#[cfg(feature = "files")]
+/// Fresh bytes for a client.
 pub(crate) fn fresh_bytes() -> Option<[u8; 32]> {
     let mut fresh = None;
     top_up(|bytes| fresh = Some(*bytes));

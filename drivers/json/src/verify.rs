@@ -1,4 +1,8 @@
-//! Checks saved lines: their signatures, their printed fields, their numbers and their terms.
+//! Verifies a *signed export*, the file of facts that `tidings sub --json --signed` writes.
+//!
+//! An auditor can thus check a history without trusting the station or the subscriber. `Verifier`
+//! checks each line's signature and printed fields, that no sequence number is missing, and
+//! optionally that each publisher was a member.
 
 mod chains;
 mod digest;
@@ -10,6 +14,7 @@ mod listed;
 mod lookups;
 mod opener;
 mod proofs;
+mod requirements;
 mod sequences;
 mod signatures;
 mod tallies;
@@ -36,11 +41,11 @@ use self::lookups::Offline;
 pub use self::opener::GroupKeys;
 use self::opener::Opener;
 use self::proofs::Proofs;
+use self::requirements::Requirements;
 pub use self::sequences::SequenceRange;
 use self::sequences::{Arrival, Sequences};
 pub use self::signatures::Signatures;
 use self::terms::Terms;
-use self::verdict::Requirements;
 use crate::fact::{self, SignedFields};
 use crate::object::Object;
 use crate::term;

@@ -1,4 +1,7 @@
-//! The settings of a backbone, and the start of a station on it.
+//! `Backbone`, the builder that holds the NATS settings and starts a station with them.
+//!
+//! Starting connects to NATS, finds or creates the streams, and runs the tasks that connect them to
+//! the station.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -14,11 +17,11 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::api::{Api, retry};
-use crate::batches::{self, Batches};
+use crate::batches;
 use crate::bookmark::{self, Past};
 use crate::connection::{Connection, parse_server};
 use crate::demand::Demand;
-use crate::layout::{Age, Layout, MAX_AGE};
+use crate::layout::{Age, Batches, Layout, MAX_AGE};
 use crate::link::Link;
 use crate::login::Login;
 use crate::loss::LossWatch;
@@ -163,7 +166,7 @@ impl Backbone {
         self
     }
 
-    /// Records the lasting problems of the running backbone in `health`.
+    /// Records the permanent problems of the running backbone in `health`.
     pub fn report_to(mut self, health: Health) -> Self {
         self.health = health;
         self
@@ -354,7 +357,7 @@ impl Backbone {
             if let Some(past) = past.realms.get_mut(&realm) {
                 let reconciled = loop {
                     match retry(|| bookmark::reconcile(&stream, past)).await {
-                        Err(fault) if fault.passes() && self.waits => {
+                        Err(fault) if fault.is_transient() && self.waits => {
                             let (cause, stream) = (fault.to_string(), stream.name());
                             tracing::warn!(cause, stream, "waiting for JetStream");
                         }

@@ -1,4 +1,5 @@
-//! A connection to a backbone's streams without a station, for backups and uploads.
+//! Connects to a backbone's streams without starting a station, so that backups can read them and
+//! uploads can replace them.
 
 use std::fmt;
 
@@ -51,7 +52,7 @@ impl Streams {
 pub(crate) async fn inspect(stream: &Stream) -> Attempt<Option<Info>> {
     retry(|| async {
         match stream.find().await? {
-            Some(info) if !state::is_reliable(&info) => Err(Fault::passing("it has no leader")),
+            Some(info) if !state::is_reliable(&info) => Err(Fault::transient("it has no leader")),
             found => Ok(found),
         }
     })
@@ -66,7 +67,7 @@ impl TransferError {
     pub(crate) fn at(stream: &Stream) -> impl Fn(Fault) -> Self + use<> {
         let name = stream.name().to_owned();
         move |fault| {
-            let next_step = if fault.passes() {
+            let next_step = if fault.is_transient() {
                 "; check NATS, and try again"
             } else {
                 ""

@@ -13,14 +13,13 @@ use tidings::record::Record;
 use tidings::{RealmId, RunId, WallMs};
 
 use crate::api::{Api, retry};
-use crate::claim::taken_over;
-use crate::fault::{Attempt, Fault, Kind};
+use crate::fault::{Attempt, Fault, Kind, taken_over};
 use crate::layout::{self, DATE_BYTES, Description, MAX_AGE};
 use crate::records::stream_of;
 use crate::setup;
 use crate::stream::Stream;
-use crate::survey::Settings;
 use crate::transfer::{Streams, TransferError, inspect};
+use crate::unfinished::Settings;
 
 /// The most messages that wait for their acknowledgement.
 const WINDOW: usize = 512;
@@ -125,7 +124,7 @@ impl Size {
         } else {
             return Ok(());
         };
-        Err(TransferError::at(&self.stream)(Fault::lasting(why)))
+        Err(TransferError::at(&self.stream)(Fault::permanent(why)))
     }
 }
 
@@ -136,7 +135,7 @@ pub struct Upload {
     stream: Stream,
     /// Only this upload knows it, so nobody else's message gets between its own.
     subject: String,
-    writer: StreamWriter,
+    pub(crate) writer: StreamWriter,
     settings: Settings,
     stored: u64,
 }
@@ -170,11 +169,6 @@ impl Upload {
             .map_err(TransferError::at(&self.stream))
     }
 
-    /// Whether the history has batch signatures, so that its stations must allow them.
-    pub fn has_batches(&self) -> bool {
-        self.writer.has_batches()
-    }
-
     async fn send(&mut self, entries: &[Entry]) -> Attempt<()> {
         for window in entries.chunks(WINDOW) {
             let messages = Vec::from_iter(window.iter().map(layout::date));
@@ -183,7 +177,7 @@ impl Upload {
                 .publish_all(&self.subject, self.stored, &messages)
                 .await;
             sent.map_err(|fault| match fault.kind {
-                Kind::Full => Fault::lasting(TOO_SMALL),
+                Kind::Full => Fault::permanent(TOO_SMALL),
                 _ => fault,
             })?;
             self.stored += window.len() as u64;
@@ -214,7 +208,7 @@ impl Upload {
         self.send(&heartbeat).await?;
         let info = self.inspect().await?;
         if info.state.messages != self.stored {
-            return Err(Fault::lasting(TOO_SMALL));
+            return Err(Fault::permanent(TOO_SMALL));
         }
         if self.writer.is_cut() {
             retry(|| self.delete_first()).await?;

@@ -1,4 +1,4 @@
-//! Why a subscription does not get a publication, and how often that has happened.
+//! The reasons for which a subscription rejects a publisher's publication, and their counters.
 //!
 //! `Admission` turns the decisions of its verdict cache into a `Rejection`. The counts appear in
 //! the client's `SourceStatus`.
@@ -33,8 +33,8 @@ impl Rejection {
     }
 }
 
-/// Returns the lookup for which a fact must wait, or the reason why it is rejected. The caller must
-/// have handled `Decision::Admit` already.
+/// Returns the lookup for which a fact must wait, or the reason why it is rejected. That reason
+/// means nothing for `Decision::Admit`.
 pub(super) fn lookup_of(decision: Decision) -> Result<LookupId, Rejection> {
     match decision {
         Decision::Ask(lookup) => Ok(lookup.id),

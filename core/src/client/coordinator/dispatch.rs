@@ -13,8 +13,6 @@ use super::host::ClientHost;
 use crate::api::action::{Intake, Outcome};
 use crate::api::error::LinkError;
 use crate::base::time::{Duration, Instant, Now, soonest};
-#[cfg(feature = "testbed")]
-use crate::checker::Entry;
 use crate::client::groups::{Groups, KeyUpdate};
 use crate::client::publishing::{Publishing, SendContext};
 use crate::client::signature_checks::CheckResult;
@@ -23,9 +21,11 @@ use crate::client::subscriptions::types::Host;
 use crate::client::types::{Salt, UpstreamId};
 use crate::client::upstream::{Renewal, Sender, Target, UpstreamEvent};
 use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
-use crate::link::connection::{Ending, NextFrame, OpenRun, slept};
+use crate::link::connection::{Ending, NextFrame, OpenRun, has_jumped, slept};
 use crate::link::dialler::DIAL_UNANSWERED;
 use crate::link::wait::LinkClock;
+#[cfg(feature = "testbed")]
+use crate::testing::checker::Entry;
 use crate::wire::{self, Event, Frame, Object, Proof};
 use crate::{LinkId, StationRef, SubscriptionId};
 
@@ -65,7 +65,7 @@ impl Client {
             now: self.now,
             upstream: &self.upstream,
             checks: &self.checks,
-            admission: &self.admission,
+            admission: &mut self.admission,
             groups: &mut self.groups,
             views: &mut self.views,
             reports: &mut self.reports,
@@ -502,9 +502,13 @@ impl Client {
         true
     }
 
-    pub(super) fn apply_key_update(&mut self, update: KeyUpdate) {
+    pub(super) fn apply_key_update(&mut self, mut update: KeyUpdate) {
         if let Some(reason) = update.failure {
+            let reason = self.groups.explain_failure(update.group, reason);
             self.report(DiagnosticCode::KeysFailed, None, reason);
+        }
+        if update.ends_outage {
+            update.lanes.retain(|lane| !self.start_review(*lane));
         }
         self.with_subscriptions(|all, host| all.wake(host, update.lanes));
         self.views.wake(self.now);
@@ -521,6 +525,9 @@ impl Client {
             self.report(DiagnosticCode::ClockJumped, None, "");
             self.links.connections.probe_all(now, &mut self.actions);
             self.distribution.renew_soon(now.mono);
+            if has_jumped(before, now) {
+                self.views.handle_clock_jump(now);
+            }
             self.views.wake(now);
             for id in self.groups.ids() {
                 if let Some(update) = self.groups.handle_clock_jump(now, id) {
@@ -534,6 +541,7 @@ impl Client {
     pub(super) fn next_timer(&self) -> Option<(Instant, Timer)> {
         let unanswered = self.links.dialler.next_unanswered();
         let presence = self.presence.iter().filter_map(|view| view.poll_timeout());
+        let sweep_at = self.sweep_at.map(|at| at.saturating_add(self.extra_sleep));
         let timers = [
             (unanswered.map(|(at, _)| at), Timer::Dials),
             (self.checks.poll_timeout(), Timer::Checks),
@@ -541,7 +549,7 @@ impl Client {
             (self.subscriptions.poll_timeout(), Timer::Subscriptions),
             (self.links.poll_timeout(), Timer::Links),
             (self.reports.poll_timeout(), Timer::Reports),
-            (self.sweep_at, Timer::Sweep),
+            (sweep_at, Timer::Sweep),
             (self.views.due, Timer::Views),
             (presence.min(), Timer::Presence),
             (self.records.poll_timeout(), Timer::Records),
@@ -601,7 +609,7 @@ impl Client {
         }
     }
 
-    fn sweep(&mut self) {
+    pub(super) fn sweep(&mut self) {
         self.duplicates.sweep(self.now, SWEEP_BUDGET);
         self.with_subscriptions(|all, host| all.sweep(host, SWEEP_BUDGET));
         self.checks.sweep();

@@ -10,8 +10,6 @@ use core::ops::Range;
 use crate::api::action::{Action, Ready};
 use crate::api::delivery::{Delivery, PolicyCheck};
 use crate::base::time::{Now, WallMs};
-#[cfg(feature = "testbed")]
-use crate::checker::{Entry, Fact, Journal};
 use crate::client::admission::Admission;
 use crate::client::groups::{Groups, LocalCause, Readiness};
 use crate::client::reports::Reports;
@@ -22,13 +20,15 @@ use crate::client::upstream::Upstream;
 use crate::client::views::Views;
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
 use crate::rules::patience::Delay;
+#[cfg(feature = "testbed")]
+use crate::testing::checker::{Entry, Fact, Journal};
 use crate::{GroupId, SubscriptionId};
 
 pub(super) struct ClientHost<'a> {
     pub(super) now: Now,
     pub(super) upstream: &'a Upstream,
     pub(super) checks: &'a SignatureChecks,
-    pub(super) admission: &'a Admission,
+    pub(super) admission: &'a mut Admission,
     pub(super) groups: &'a mut Groups,
     pub(super) views: &'a mut Views,
     pub(super) reports: &'a mut Reports,
@@ -100,12 +100,9 @@ impl Host for ClientHost<'_> {
 
     fn open(&mut self, keys: KeyAccess, lane: LaneRef, fact: &mut Delivery) -> Opening {
         let (now, group) = (self.now, self.group_for(keys, fact));
-        if let Some(group) = group {
-            self.groups.prepare_to_read(now, group, self.actions);
-        }
         let opened = match fact.sealed() {
             true => self.groups.open(now, group, lane, fact, self.actions),
-            false => self.groups.await_policy(group, lane, fact),
+            false => self.groups.await_policy(lane, fact),
         };
         if fact.policy_check == Some(PolicyCheck::Refused) {
             self.groups.unsealed.record(fact);
@@ -128,6 +125,10 @@ impl Host for ClientHost<'_> {
         fact.set_unopened(reason);
         self.report(DiagnosticCode::EventUnopened, reason.text());
         Opening::Done
+    }
+
+    fn is_stolen(&mut self, id: SubscriptionId, fact: &Delivery) -> bool {
+        (self.admission).is_stolen(self.now, (id, fact.publisher()), fact.published_at())
     }
 
     fn is_replaying(&self, id: SubscriptionId) -> bool {

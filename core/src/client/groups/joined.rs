@@ -19,7 +19,6 @@ use core::iter::repeat_with;
 use core::mem;
 
 pub(super) use self::upkeep::Conditions;
-use self::upkeep::Rest;
 use super::activity::Activity;
 use super::archive::Archive;
 use super::outage::Outage;
@@ -39,8 +38,8 @@ use crate::collections::btree::BTreeSet;
 use crate::crypto::{PeriodKey, Profile, Subkey};
 use crate::distributor::{Procedure, RANGE_PERIODS};
 use crate::keyring::{
-    AnswerReader, HeapKeyring, KeyLookup, KeyPeriod, KeySelector, MOST_PERIODS, NoKey, OPENS_MS,
-    RequestSlot, Terms, Wanted, check_keys,
+    ACCEPT_MS, AnswerReader, HeapKeyring, KeyLookup, KeyPeriod, KeySelector, MOST_PERIODS, NoKey,
+    OPENS_MS, RequestSlot, Terms, Wanted, check_keys,
 };
 use crate::topic::is_under;
 use crate::{GroupId, NodeId};
@@ -55,6 +54,8 @@ pub(crate) struct KeyUpdate {
     /// Why a request failed, if one did.
     pub(crate) failure: Option<&'static str>,
     pub(crate) lanes: BTreeSet<LaneRef>,
+    /// Whether these lanes have waited for a distributor, which has now answered.
+    pub(crate) ends_outage: bool,
 }
 
 /// Whether a fact can leave its lane.
@@ -85,8 +86,8 @@ pub(super) struct JoinedGroup {
     watch: DistributorWatch,
     pub(super) outage: Outage,
     pub(super) activity: Activity,
-    /// The keyring's last rest, while the policy dates from before it.
-    rest: Option<Rest>,
+    /// Whether the policy dates from before a rest of the keyring.
+    has_rested: bool,
     /// Whether a refused publication waits for the next `Action::Keys`.
     owes_report: bool,
 }
@@ -124,7 +125,7 @@ impl JoinedGroup {
             watch: DistributorWatch::new(now.mono),
             outage: Outage::new(rng("outage")),
             activity: Activity::default(),
-            rest: None,
+            has_rested: false,
             owes_report: false,
         }
     }
@@ -207,9 +208,6 @@ impl JoinedGroup {
                 return Ok(None);
             }
         }
-        if self.expects_after_rest(wanted) {
-            return Ok(None);
-        }
         match self.keyring.find(now, wanted, &publisher) {
             KeyLookup::Held { subkey, period } => Ok(Some(apply(subkey, period))),
             KeyLookup::Unopened(reason @ UnopenedReason::UnknownPeriod) => {
@@ -229,10 +227,12 @@ impl JoinedGroup {
         pending.clone().any(is_near) || pending.count() >= MAX_RANGES_PULLED
     }
 
-    /// The policy for unsealed facts. It counts as unknown if it may have become stricter.
+    /// The policy for unsealed facts. It may have become stricter during a rest, so it counts as
+    /// unknown until the pull after that rest has ended.
     pub(super) fn policy(&self) -> Option<SealPolicy> {
+        let is_in_doubt = self.has_rested && self.keyring.is_pending();
         let policy = self.keyring.policy();
-        policy.filter(|policy| *policy == SealPolicy::Required || !self.is_policy_in_doubt())
+        policy.filter(|policy| *policy == SealPolicy::Required || !is_in_doubt)
     }
 
     /// Whether a publication may have to wait for a request or a check.
@@ -242,7 +242,7 @@ impl JoinedGroup {
 
     /// Returns the content of an `Action::Keys`, if it has changed or a publication waits for one.
     pub(super) fn poll_report(&mut self) -> Option<Result<SealPolicy, UnopenedReason>> {
-        self.rest = self.rest.filter(|_| self.is_policy_in_doubt());
+        self.has_rested &= self.keyring.is_pending();
         let policy = self.keyring.policy().map(Ok);
         let ready = self.keyring.failed().map(Err).or(policy)?;
         let is_owed = !self.is_pending() && mem::take(&mut self.owes_report);
@@ -269,13 +269,17 @@ impl JoinedGroup {
     ///
     /// The time of the fact counts only where keys that have ended can be had: from a driver, or
     /// from a distributor that keeps them. Its first answer says whether it does.
+    ///
+    /// A fact that arrived in time can wait until its key may have ended. It then needs that key as
+    /// history too.
     #[inline]
     pub(super) fn wanted(&self, now: Now, fact: &Delivery) -> Option<Wanted> {
         let id = fact.sealed_under().unwrap_or_default();
-        self.wanted_by_id(now, id, fact.historic().then(|| fact.published_at()))
+        let is_old = fact.historic() || fact.published_at().saturating_add(ACCEPT_MS) < now.wall;
+        self.wanted_by_id(now, id, is_old.then(|| fact.published_at()))
     }
 
-    /// Like [`wanted`](Self::wanted). Only a fact of history has `published_at`.
+    /// Like [`wanted`](Self::wanted). Only a request for history has `published_at`.
     #[inline]
     pub(super) fn wanted_by_id(
         &self,
@@ -330,6 +334,7 @@ impl JoinedGroup {
             group,
             failure,
             lanes: mem::take(&mut self.waiting),
+            ends_outage: false,
         }
     }
 

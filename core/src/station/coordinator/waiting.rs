@@ -1,4 +1,5 @@
-//! When a publication waits, where it waits, and how it continues.
+//! Decides when a publication must wait at the station, where it is kept meanwhile, and when it is
+//! retried.
 //!
 //! `obstacle` finds the reason to wait: a slow reader that would lose a publication, a log or a
 //! relay with too much unfinished work, or an anycast without a free subscriber. The part `Flow`
@@ -73,7 +74,7 @@ impl Station {
                 .flow
                 .must_defer(now.mono, publisher, queue, length, lag),
             // Behind parked publications, only a lack of room counts. `must_defer` decides when
-            // this one has reached the front of the line.
+            // this one has reached the front of its link's queue.
             Place::Behind => lag.would_overrun(queue, length),
         });
         match full {

@@ -1,17 +1,13 @@
 //! Plays a plan on the bed, with an application on each node, and has the checker judge it.
 
-use tidings::code::NoticeCode;
 use tidings::endpoint::Step as NodeStep;
 use tidings::internal::checker::violations;
-use tidings::latest::{Change, Status};
 use tidings::testbed::{Host, Setup, Testbed};
 use tidings::{
-    Action, Duration, Endpoint, Item, NodeId, Publish, Ready, RealmId, Sources, Subscribe,
-    SubscriptionId, WallMs,
+    Action, Duration, Endpoint, Item, Publish, Ready, RealmId, Sources, Subscribe, SubscriptionId,
 };
 
-use super::known::Known;
-use super::plan::{Commits, NODES, Plan, Realm, Step, TOPICS, Who};
+use super::plan::{Commits, NEW_FILTERS, NODES, Plan, Realm, Step, TOPICS, Who};
 
 /// A submission can wait five minutes for keys, and five more for a station.
 const SETTLES_WITHIN: Duration = Duration::from_secs(30 * 60);
@@ -20,7 +16,6 @@ const SETTLES_WITHIN: Duration = Duration::from_secs(30 * 60);
 pub(super) struct Failure {
     /// `None` if the bed has not settled.
     pub(super) rule: Option<u8>,
-    pub(super) known: Option<Known>,
     pub(super) message: String,
 }
 
@@ -30,23 +25,18 @@ pub(super) fn run(plan: &Plan) -> Vec<Failure> {
         run.step(*step);
     }
     run.finish();
-    let found = match violations(&run.bed) {
-        Ok(found) => found,
-        Err(error) => {
-            let (rule, known, message) = (None, None, error.to_string());
-            return vec![Failure {
-                rule,
-                known,
-                message,
-            }];
-        }
-    };
-    let failures = found.into_iter().map(|violation| Failure {
-        rule: Some(violation.rule),
-        known: Known::of(&violation, run.node_with_id(violation.node)),
-        message: violation.to_string(),
-    });
-    failures.collect()
+    let failure = |rule, message| Failure { rule, message };
+    if let Some(message) = run.wrong_start {
+        return vec![failure(Some(8), message)];
+    }
+    match violations(&run.bed) {
+        Ok(found) => Vec::from_iter(
+            found
+                .iter()
+                .map(|it| failure(Some(it.rule), it.to_string())),
+        ),
+        Err(error) => vec![failure(None, error.to_string())],
+    }
 }
 
 struct Run<'a> {
@@ -55,21 +45,23 @@ struct Run<'a> {
     /// The nodes come first.
     machines: Vec<Machine>,
     values: u32,
+    /// The first reader that has started with a gap although its position covers it, or the
+    /// reverse.
+    wrong_start: Option<String>,
 }
 
-pub(super) struct Machine {
+struct Machine {
     who: Who,
     host: Host,
     is_stopped: bool,
     is_suspended: bool,
     is_revoked: bool,
     clock_error_s: i64,
-    /// The true time of each jump of its clock, and the new error.
-    clock_errors: Vec<(WallMs, i64)>,
     reader: Option<SubscriptionId>,
-    is_loading: bool,
-    /// True times at which facts have waited, as its reader or its view has shown.
-    pub(super) delays: Vec<WallMs>,
+    /// The filter of its latest reader.
+    filter: Option<&'static str>,
+    /// The position from which that reader has resumed, and the filter for which it was stored.
+    resumed: Option<(Vec<u8>, &'static str)>,
 }
 
 impl<'a> Run<'a> {
@@ -96,27 +88,22 @@ impl<'a> Run<'a> {
             is_suspended: false,
             is_revoked: false,
             clock_error_s: 0,
-            clock_errors: Vec::new(),
             reader: None,
-            is_loading: false,
-            delays: Vec::new(),
+            filter: None,
+            resumed: None,
         });
         let mut run = Self {
             bed,
             plan,
             machines: machines.collect(),
             values: 0,
+            wrong_start: None,
         };
-        (0..NODES).for_each(|node| run.start_application(node));
+        (0..NODES).for_each(|node| run.start_application(node, None));
         // Every run has something to check, whatever its steps.
         run.publish(1, TOPICS[0], None);
         run.wait(Duration::from_secs(1), false);
         run
-    }
-
-    fn node_with_id(&self, id: NodeId) -> &Machine {
-        let machine = self.machines.iter().find(|it| self.bed.id(it.host) == id);
-        machine.expect("only the plan's nodes read")
     }
 
     fn machine(&mut self, who: Who) -> &mut Machine {
@@ -170,7 +157,8 @@ impl<'a> Run<'a> {
             }
             Step::SetClock(who, error) => self.set_clock(who, error),
             Step::Recover(who) => self.recover(who),
-            Step::Restart(who) => self.restart(who),
+            Step::Restart(who) => self.restart(who, None),
+            Step::ChangeFilter(node, filter) => self.restart(Who::Node(node), Some(filter)),
             Step::Revoke(node) => self.revoke(node),
             Step::RandomFaults(Some(seed)) => self.bed.start_faults(seed),
             Step::RandomFaults(None) => self.bed.stop_faults(),
@@ -227,12 +215,10 @@ impl<'a> Run<'a> {
     }
 
     fn set_clock(&mut self, who: Who, error_s: i64) {
-        let date = self.machines[0].true_date(&self.bed);
         let machine = self.machine(who);
         let (host, jump_s) = (machine.host, error_s - machine.clock_error_s);
         if jump_s != 0 {
             machine.clock_error_s = error_s;
-            machine.clock_errors.push((date, error_s));
             self.bed.step_clock(host, 1000 * jump_s);
         }
     }
@@ -242,7 +228,7 @@ impl<'a> Run<'a> {
         let host = self.host(who);
         self.bed.restore(host);
         if self.machine(who).is_stopped {
-            self.restart(who);
+            self.restart(who, None);
         } else if std::mem::take(&mut self.machine(who).is_suspended) {
             self.bed.wake(host);
         }
@@ -251,53 +237,69 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn restart(&mut self, who: Who) {
+    fn restart(&mut self, who: Who, new_filter: Option<&'static str>) {
         let machine = self.machine(who);
         (machine.is_stopped, machine.is_suspended) = (false, false);
         let host = machine.host;
         self.bed.restart(host);
         if let Who::Node(node) = who {
-            self.start_application(node);
+            self.start_application(node, new_filter);
         }
     }
 
     /// Opens the node's reader at its stored position, and its view.
-    fn start_application(&mut self, node: usize) {
-        let (role, machine) = (self.plan.roles[node], &mut self.machines[node]);
+    fn start_application(&mut self, node: usize, new_filter: Option<&'static str>) {
+        let role = self.plan.roles[node];
         let sources = match self.plan.realm {
             Realm::Open => Sources::Open,
             Realm::Private(_) if role.wants_members => Sources::Members,
             Realm::Private(_) => Sources::Invited,
         };
-        if let Some(filter) = role.reads {
-            let mut request = Subscribe::new(realm(), filter, sources.clone());
-            if role.commits != Commits::Never {
-                request = request.committing();
-            }
-            if let Some(position) = machine
-                .reader
-                .and_then(|id| self.bed.position(machine.host, id))
-            {
-                request = request.resume_from(&position).unwrap();
-            }
-            let read = self
-                .bed
-                .with(machine.host, |node, now| node.read_with(now, request));
-            machine.reader = Some(read.unwrap());
+        if let Some(first_filter) = role.reads {
+            let filter = new_filter.or(self.machines[node].filter);
+            self.start_reader(node, filter.unwrap_or(first_filter), sources.clone());
         }
+        let machine = &self.machines[node];
         if let Some(filter) = role.views {
             let opened = self
                 .bed
                 .with(machine.host, |node, now| node.latest(now, filter, sources));
             opened.unwrap();
-            machine.is_loading = true;
+        }
+    }
+
+    fn start_reader(&mut self, node: usize, filter: &'static str, sources: Sources) {
+        let (bed, machine) = (&mut self.bed, &mut self.machines[node]);
+        let mut request = Subscribe::new(realm(), filter, sources);
+        if self.plan.roles[node].commits != Commits::Never {
+            request = request.committing();
+        }
+        let stored = machine.reader.and_then(|id| bed.position(machine.host, id));
+        // Unless the last run has stored a new position, the one before it is still there.
+        if stored.as_ref() != machine.resumed.as_ref().map(|(position, _)| position) {
+            machine.resumed = stored.zip(machine.filter);
+        }
+        if let Some((position, _)) = &machine.resumed {
+            request = request.resume_from(position).unwrap();
+        }
+        let (reader, queued) = bed.with(machine.host, |node, now| {
+            let reader = node.read_with(now, request).unwrap();
+            (reader, node.client().subscription(reader).unwrap().queued)
+        });
+        (machine.reader, machine.filter) = (Some(reader), Some(filter));
+        let earlier = machine.resumed.as_ref().map(|(_, filter)| *filter);
+        let is_uncovered = earlier.is_some_and(|earlier| !covers(earlier, filter));
+        if queued != usize::from(is_uncovered) {
+            self.wrong_start.get_or_insert(format!(
+                "node {node} starts {filter:?} with {queued} notice(s), from a position for {earlier:?}"
+            ));
         }
     }
 
     /// Lets time pass, while the applications commit their facts and follow their views.
     fn wait(&mut self, limit: Duration, until_settled: bool) {
         let awake = Vec::from_iter((0..NODES).filter(|node| self.awake(*node).is_some()));
-        let (roles, machines) = (&self.plan.roles, &mut self.machines);
+        let (roles, machines) = (&self.plan.roles, &self.machines);
         self.bed.run_until(limit, |bed| {
             for node in &awake {
                 machines[*node].take_steps(bed, roles[*node].commits);
@@ -308,44 +310,25 @@ impl<'a> Run<'a> {
 }
 
 impl Machine {
-    fn take_steps(&mut self, bed: &mut Testbed, commits: Commits) {
+    fn take_steps(&self, bed: &mut Testbed, commits: Commits) {
         for step in bed.take_steps(self.host) {
             match step {
                 NodeStep::Item(reader, Item::Fact(_)) if commits == Commits::EachFact => {
                     bed.with(self.host, |node, _| node.commit(reader)).unwrap();
                 }
-                NodeStep::Item(_, Item::Notice(notice)) if notice.code() == NoticeCode::Delayed => {
-                    self.delays.push(self.true_date(bed));
-                }
                 NodeStep::Other(Action::Ready(Ready::View(view))) => {
-                    let take = |node: &mut Endpoint, _| node.client_mut().poll_change(view);
-                    while let Some(change) = bed.with(self.host, take) {
-                        if let Change::Status(status) = change {
-                            let is_loading = status == Status::Loading;
-                            if std::mem::replace(&mut self.is_loading, is_loading) || is_loading {
-                                self.delays.push(self.true_date(bed));
-                            }
-                        }
-                    }
+                    let take = |node: &mut Endpoint, _| node.poll_change(view);
+                    while bed.with(self.host, take).is_some() {}
                 }
                 _ => {}
             }
         }
     }
+}
 
-    fn true_date(&self, bed: &Testbed) -> WallMs {
-        let clock = bed.now(self.host).wall.as_millis();
-        WallMs::new(clock.saturating_add_signed(-1000 * self.clock_error_s))
-    }
-
-    /// Whether its clock was more than `by_s` behind at any true time from `from` to `to`.
-    pub(super) fn was_clock_behind(&self, from: WallMs, to: WallMs, by_s: i64) -> bool {
-        let mut was_behind = false;
-        for (at, error) in self.clock_errors.iter().take_while(|(at, _)| *at <= to) {
-            was_behind = *error < -by_s || was_behind && from <= *at;
-        }
-        was_behind
-    }
+fn covers(outer: &str, inner: &str) -> bool {
+    let [all, group, orders, _] = NEW_FILTERS;
+    outer == inner || outer == all || (outer, inner) == (group, orders)
 }
 
 fn realm() -> RealmId {

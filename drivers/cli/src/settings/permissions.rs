@@ -1,4 +1,5 @@
-//! A station's rules for topics, as flags and as keys of `[station]`.
+//! The rules for who may publish and subscribe on which topics of a station. They come from flags
+//! and from `[station]`.
 
 use clap::Args;
 use tidings::{AccessRules, Admission, RealmId, topic};
@@ -75,6 +76,23 @@ impl PermissionSettings {
     pub(crate) fn has_own(&self) -> bool {
         let mut all = self.may_publish.iter().chain(&self.may_subscribe);
         all.any(|(_, who)| *who == Admission::Own)
+    }
+
+    /// The filters that the permissions for `own` give to the member with this name.
+    pub(crate) fn own_filters(&self, name: &str) -> Vec<String> {
+        let mut filters = Vec::new();
+        for (filter, who) in self.may_publish.iter().chain(&self.may_subscribe) {
+            let mut segments = Vec::from_iter(filter.split('/'));
+            if *who == Admission::Own
+                && let Some(wildcard) = segments.iter_mut().find(|segment| **segment == "*")
+            {
+                *wildcard = name;
+                filters.push(segments.join("/"));
+            }
+        }
+        filters.sort();
+        filters.dedup();
+        filters
     }
 
     /// Whether the rules let every admitted node publish on some topic of a filter.

@@ -1,4 +1,5 @@
-//! Parses times in the past.
+//! Parses the times that flags such as `--since` and `--until` take, which are ages, RFC 3339
+//! dates or Unix times.
 
 use std::time::UNIX_EPOCH;
 
@@ -28,7 +29,7 @@ fn parse_past(text: &str, now: u64, advice: &str) -> Result<WallMs, String> {
         now.saturating_sub(age.as_millis().try_into().unwrap_or(u64::MAX))
             .max(1)
     });
-    match age.ok().or_else(|| parse_time(&text)) {
+    match parse_time(&text).or(age.ok()) {
         Some(time) if time <= now => Ok(WallMs::new(time)),
         Some(_) => Err("that is in the future. a time without an offset is in UTC".into()),
         None => Err(format!(
@@ -43,16 +44,29 @@ pub(crate) fn parse_future(text: &str, now: u64) -> Result<WallMs, String> {
     let delay = parse::long_duration(&text).ok();
     let later =
         delay.map(|delay| now.saturating_add(delay.as_millis().try_into().unwrap_or(u64::MAX)));
-    match later.or_else(|| parse_time(&text)) {
+    match parse_time(&text).or(later) {
         Some(time) if time >= now => Ok(WallMs::new(time)),
         Some(_) => Err("that is in the past. a time without an offset is in UTC".into()),
         None => Err("write a delay such as 1h, or a time such as 2026-12-01T08:00:00Z".into()),
     }
 }
 
+/// A date or a Unix time, in Unix milliseconds.
+fn parse_time(text: &str) -> Option<u64> {
+    parse_unix_time(text).or_else(|| parse_date(text))
+}
+
+/// A number that is a time from 2001 to 2096 in seconds, milliseconds or microseconds. Any other
+/// bare number counts seconds from now.
+fn parse_unix_time(text: &str) -> Option<u64> {
+    let number: f64 = text.parse().ok()?;
+    let mut millis = [number * 1e3, number, number / 1e3].into_iter();
+    Some(millis.find(|millis| (1e12..4e12).contains(millis))? as u64)
+}
+
 /// An RFC 3339 time or date in Unix milliseconds. `humantime` reads no offsets, so this applies
 /// them.
-fn parse_time(text: &str) -> Option<u64> {
+fn parse_date(text: &str) -> Option<u64> {
     let millis = |utc: &str| {
         let time = humantime::parse_rfc3339_weak(utc).ok()?;
         u64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()
@@ -90,6 +104,18 @@ mod tests {
         ] {
             let time = WallMs::new(NOON - minutes_ago * 60_000);
             assert_eq!(parse_since(text, NOON), Ok(Start::Time(time)), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_unix_time_is_not_taken_for_seconds_from_now() {
+        let past = NOON - 5000;
+        for text in [past / 1000, past, past * 1000].map(|number| format!(" {number}")) {
+            assert_eq!(parse_until(&text, NOON), Ok(WallMs::new(past)), "{text}");
+            assert!(parse_future(&text, NOON).is_err(), "{text}");
+        }
+        for (text, time) in [("90", NOON - 90_000), ("9999999999", 1)] {
+            assert_eq!(parse_until(text, NOON), Ok(WallMs::new(time)), "{text}");
         }
     }
 

@@ -1,4 +1,5 @@
-//! Collects the tallies of a file, and checks them against its facts once all lines are read.
+//! Checks that an export is complete. It collects the *tallies*, the publishers' signed lists of
+//! what they have sent, and compares them with the facts once all lines are read.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +11,11 @@ use super::Report;
 use super::chains::{Context, Pieces};
 use super::error::VerifyError;
 use super::findings::{Faults, Remark};
+use super::requirements::Requirements;
 use super::sequences::Sequences;
 use super::tallies::Tallies;
 use super::terms::Terms;
-use super::verdict::{Requirements, Verdict};
+use super::verdict::Verdict;
 
 pub(super) struct Proofs {
     filter: String,

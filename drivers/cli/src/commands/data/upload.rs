@@ -10,12 +10,11 @@
 //! publications are saved first, and follow that gap.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use tidings::record::Record;
 use tidings::store::Retention;
-use tidings::{KeyId, RealmId, WallMs};
+use tidings::{KeyId, RealmId};
 use tidings_common::data;
 use tidings_common::internal::logs::{realms_in, values_beyond_log};
 use tidings_common::internal::{INCOMPLETE_BACKUP_FILE, RECORDS_FILE};
@@ -24,7 +23,8 @@ use tidings_nats::Backbone;
 use tidings_nats::internal::{Settings, Streams, Upload};
 
 use super::progress::show_progress;
-use super::replacement::{Replacement, Wishes};
+use super::replacement::{Replacement, Requested};
+use super::sending::{Fallible, INTERRUPTED, now};
 use super::source::BackboneArgs;
 use super::{UploadFlags, lacks};
 use crate::commands::membership::{Issuer, Terms};
@@ -35,13 +35,9 @@ use crate::settings::station::StationPart;
 use crate::startup::backbone::past::Bookmarks;
 use crate::startup::logs::how_long;
 use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::format::{self, count, program};
+use crate::terminal::format::{count, program};
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
-
-pub(super) const INTERRUPTED: &str = "it was interrupted. run it again";
-
-pub(super) type Fallible<T> = Result<T, Box<dyn Error>>;
 
 /// Runs `tidings data upload`.
 pub(crate) async fn run(
@@ -105,8 +101,8 @@ async fn upload(
     let (mut plans, base) = (Vec::new(), is_writable.then(|| folder.path()));
     for store in stores {
         let (realm, base) = (store.realm(), base.unwrap_or_else(|| Path::new(".")));
-        let wishes = wishes(realm, settings, flags.keep_bytes);
-        match Replacement::plan(&mut streams, store, base, bookmarks.get(realm), wishes).await? {
+        let requested = requested(realm, settings, flags.keep_bytes);
+        match Replacement::plan(&mut streams, store, base, bookmarks.get(realm), requested).await? {
             Some(plan) => plans.push(plan),
             None => log(format_args!(
                 "realm {} is uploaded already",
@@ -318,7 +314,7 @@ fn label(realm: RealmId, settings: &StationPart) -> String {
     }
 }
 
-fn wishes(realm: RealmId, station: &StationPart, size: Option<u64>) -> Wishes {
+fn requested(realm: RealmId, station: &StationPart, size: Option<u64>) -> Requested {
     let (keep, mut limits) = (&station.keep, Retention::default());
     let age = kept_name(realm, station).and_then(|name| keep.realms()[name]);
     limits.age = age.unwrap_or_default();
@@ -328,9 +324,5 @@ fn wishes(realm: RealmId, station: &StationPart, size: Option<u64>) -> Wishes {
         limits,
         batch_signatures: station.backbone.batch_signatures,
     };
-    Wishes { settings, size }
-}
-
-pub(super) fn now() -> WallMs {
-    WallMs::new(format::now())
+    Requested { settings, size }
 }

@@ -1,4 +1,5 @@
-//! The names that have no number in the core's tables.
+//! The texts of `tidings explain` for the names that have no code in the core's tables, such as
+//! reasons in a station's log or the causes of a failed call.
 
 use tidings::LinkError;
 use tidings::wire::cbor::CborFault;
@@ -264,8 +265,8 @@ const STATION: &[Row] = &[
 const CONNECTIONS: &[Row] = &[
     [
         "unknown_host",
-        "the station's host name does not resolve",
-        "correct --station, or use an IP address",
+        "the station's host name does not resolve, or no name server answers",
+        "correct --station, check the name servers, or use an IP address",
     ],
     [
         "connection_refused",

@@ -1,4 +1,5 @@
-//! The tables of a log.
+//! The SQLite tables of a log, and `Need`, which says whether a commit can do without a write to
+//! them. `log_store.rs` specifies their contents.
 
 use crate::store::sqlite::file::Layout;
 use crate::store::sqlite::rows::{PAGE_BYTES, Table, table};
@@ -26,3 +27,14 @@ pub(super) const KEEPING_LAYOUT: Layout = Layout {
     tables: &[LISTINGS, VALUES],
     ..LAYOUT
 };
+
+/// What a commit does when damage stops a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Need {
+    /// It fails.
+    Required,
+    /// It omits the write, and records that the last values are in doubt.
+    LastValues,
+    /// It omits the write, which costs only space or speed.
+    Optional,
+}

@@ -1,0 +1,474 @@
+//! A whole node without I/O. It takes socket bytes and the time, and says what to do next.
+//!
+//! An [`Endpoint`] runs TLS, pulls its group's keys, seals, resends, reconnects and resumes. Its
+//! driver only connects, reads, writes, stores and sleeps. It needs an allocator, but no `std`,
+//! thread or clock. The [front page](crate) shows that loop on a socket, and the
+//! [manual](crate::manual::driver) explains each step. `tidings_common::endpoint` opens an endpoint
+//! from an invitation and keeps its state in files.
+//!
+//! ```
+//! use tidings::crypto::SecretKey;
+//! use tidings::endpoint::{Address, Endpoint, Settings, Step, Store};
+//! use tidings::{Entropy, Instant, Now, Sources, WallMs};
+//!
+//! // A real driver reads its clocks, and takes its key and its entropy from a random source.
+//! let now = Now::new(Instant::ORIGIN, WallMs::new(1_790_000_000_000));
+//! let (key, entropy) = (SecretKey::from_seed([1; 32]), Entropy::from_os([2; 32]));
+//! let (mut socket, mut saved_epoch) = (Vec::new(), 0);
+//!
+//! // On a network, use `Address::tls`.
+//! let station = Address::local("127.0.0.1:7400".parse()?).ok_or("not loopback")?;
+//! let settings = Settings::new(key).station(station);
+//! let mut node = Endpoint::new(settings, Some(saved_epoch), now, entropy)?;
+//! node.read(now, "demo/**", Sources::Open)?;
+//! node.submit(now, "demo/hello", "hello")?;
+//! loop {
+//!     match node.poll(now) {
+//!         Step::Dial(station, _host, _port) => node.connected(now, station)?,
+//!         Step::Write(station, bytes) => {
+//!             socket.extend_from_slice(bytes);
+//!             let count = bytes.len();
+//!             node.wrote(now, station, count);
+//!         }
+//!         Step::Store(request @ Store::Epoch(block)) => {
+//!             saved_epoch = block.bound();
+//!             node.stored(request);
+//!         }
+//!         // A real driver reads from `wait.may_read` until `wait.deadline`, and goes on.
+//!         Step::Wait(_wait) => break,
+//!         other => println!("{other:?}"),
+//!     }
+//! }
+//! assert!(!socket.is_empty() && saved_epoch > 0);
+//! # Ok::<(), Box<dyn core::error::Error>>(())
+//! ```
+
+mod calls;
+pub(crate) mod epoch_blocks;
+mod epochs;
+mod error;
+mod links;
+pub(crate) mod plumbing;
+mod positions;
+pub(crate) mod progress;
+pub(crate) mod requests;
+mod sending;
+pub(crate) mod settings;
+mod step;
+mod views;
+pub(crate) mod waits;
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use serde::Serialize;
+
+use self::epochs::Epochs;
+pub use self::epochs::Reservation;
+pub use self::error::Error;
+use self::links::Links;
+use self::plumbing::Plumbing;
+use self::positions::Positions;
+use self::sending::Sending;
+use self::settings::Resolve;
+pub use self::settings::{Address, Settings};
+pub use self::step::{Step, Store, Submission};
+use self::waits::{expect_waiting_calls, is_finish_over};
+use crate::pump::parts::{MAX_SLEEP, Next, Parts};
+use crate::tls::{TlsFault, TlsFaults};
+use crate::wire::wrapper::Wrapper;
+use crate::{
+    Action, Binding, Client, Entropy, Group, GroupId, Instant, Item, LinkState, Misuse, Now,
+    Publish, RealmId, Refusal, Sources, StationRef, Subscribe, SubscriptionId, soonest,
+};
+
+/// A node for a driver of your own. The [module](self) has an example.
+///
+/// Call [`poll`](Self::poll) in a loop, and again after every other method. No method blocks, and
+/// any order is safe.
+#[derive(Debug)]
+pub struct Endpoint {
+    links: Links,
+    sending: Sending,
+    positions: Positions,
+    realm: Option<RealmId>,
+    resolver: Option<Box<dyn Resolve>>,
+    knows_members: bool,
+    /// The stations that have a connection, but no [`Step::Linked`] for it yet.
+    unannounced: Vec<StationRef>,
+    /// Since when `finish` has waited for outcomes. It is `None` again once the client is closed.
+    finishing: Option<Instant>,
+}
+
+/// Publishing and reading.
+impl Endpoint {
+    /// Starts a node. Its first steps dial the stations.
+    ///
+    /// `saved_epoch` is the last stored [`Reservation::bound`], or `Some(0)` in a key's first run.
+    /// With `None`, the node stores no epochs. That suits a temporary key, but a lasting one then
+    /// relies on a wall clock that never goes back. `entropy` must be fresh at every start.
+    ///
+    /// # Errors
+    /// A setting, the key or a group cannot be used, or a TLS address lacks the feature `tls`.
+    pub fn new(
+        mut settings: Settings,
+        saved_epoch: Option<u64>,
+        now: Now,
+        entropy: Entropy,
+    ) -> Result<Self, Error> {
+        Ok(Self {
+            sending: Sending::default(),
+            positions: Positions::default(),
+            realm: settings.realm,
+            resolver: settings.resolver.take(),
+            knows_members: settings.knows_members,
+            unannounced: Vec::new(),
+            finishing: None,
+            links: Links::new(settings, saved_epoch, now, entropy)?,
+        })
+    }
+
+    /// Publishes a value, which is sealed if a group covers its topic. [`Step::Settled`] brings the
+    /// result.
+    ///
+    /// The node needs no link or keys yet. It waits for those as long as it resends, by default
+    /// five minutes, and keeps the order of the calls.
+    ///
+    /// # Errors
+    /// The topic or the value is invalid, or the node is finishing. [`Refusal::WouldBlock`] says
+    /// that 256 submissions or 256 KiB are waiting, so try again after the next [`Step::Settled`].
+    pub fn submit<T: Serialize + ?Sized>(
+        &mut self,
+        now: Now,
+        topic: &str,
+        value: &T,
+    ) -> Result<Submission, Error> {
+        let request = Publish::new(self.realm_of(topic)?, topic, value);
+        self.submit_with(now, request.map_err(Error::Payload)?)
+    }
+
+    /// Like [`submit`](Self::submit), for a request with options such as a time to live.
+    ///
+    /// # Errors
+    /// As for `submit`.
+    pub fn submit_with(&mut self, now: Now, request: Publish) -> Result<Submission, Error> {
+        if self.finishing.is_some() {
+            return Err(Error::Refused(Refusal::Closed));
+        }
+        let submitted = self.sending.submit(&mut self.links, now, request);
+        submitted.map_err(Error::Refused)
+    }
+
+    /// Reads the facts that `sources` publish from now on, as [`Step::Item`]s. After an outage, the
+    /// reader gets what the stations have kept, and a notice for anything else.
+    ///
+    /// # Errors
+    /// The filter or the sources cannot be used. A station's refusal comes later, as a notice.
+    pub fn read(
+        &mut self,
+        now: Now,
+        filter: &str,
+        sources: Sources,
+    ) -> Result<SubscriptionId, Error> {
+        self.read_with(now, Subscribe::new(self.realm_of(filter)?, filter, sources))
+    }
+
+    /// Like [`read`](Self::read), for a request with options such as [`Subscribe::history`].
+    ///
+    /// To resume, pass a request with [`committing`](Subscribe::committing) in the first run, and
+    /// later one with [`resume_from`](Subscribe::resume_from) the last [`Store::Position`].
+    ///
+    /// # Errors
+    /// As for `read`.
+    pub fn read_with(&mut self, now: Now, request: Subscribe) -> Result<SubscriptionId, Error> {
+        self.check_sources(&request)?;
+        let (realm, filter) = (request.realm, request.filter.as_str().into());
+        let (wrapper, starts_with_gap) = (Wrapper { realm, filter }, request.starts_with_gap);
+        let client = self.links.pump.client_mut();
+        let subscribed = client.subscribe(now, request.reading());
+        let id = subscribed.map_err(|refused| Error::Refused(refused.reason))?;
+        expect_waiting_calls(client);
+        self.positions.add(client, id, wrapper, starts_with_gap);
+        Ok(id)
+    }
+
+    /// Marks every item that `poll` has returned for this reader as processed. It is cheap enough
+    /// for every fact. A [`Store::Position`] follows within half a second, or within a minute for a
+    /// large fleet. After a crash, the next run repeats the facts since the stored position.
+    ///
+    /// # Errors
+    /// The reader has ended, does not resume, or is not in the ordered mode.
+    pub fn commit(&mut self, reader: SubscriptionId) -> Result<(), Misuse> {
+        self.positions.commit(self.links.pump.client_mut(), reader)
+    }
+
+    /// Commits, and returns the position for [`resume_from`](Subscribe::resume_from). To process
+    /// each fact exactly once, store it in one transaction with the application's own state.
+    ///
+    /// # Errors
+    /// As for [`commit`](Self::commit). [`Misuse::NotCommittable`] says that the reader starts with
+    /// a gap, which `poll` has yet to return.
+    pub fn position(&mut self, reader: SubscriptionId) -> Result<Vec<u8>, Misuse> {
+        let client = self.links.pump.client_mut();
+        self.positions.commit_and_encode(client, reader)
+    }
+
+    /// The filter of a reader that keeps a position. Store a [`Store::Position`] under that name,
+    /// because a reader's id lasts for only one run.
+    ///
+    /// Returns `None` for any other reader, and once the last request of an ended reader has its
+    /// answer.
+    pub fn filter_of(&self, reader: SubscriptionId) -> Option<&str> {
+        self.positions.filter_of(reader)
+    }
+
+    /// Stops or resumes [`Step::Item`] for a reader that is busy. Its backlog stays at the
+    /// stations.
+    pub fn hold_items(&mut self, reader: SubscriptionId, hold: bool) {
+        self.links.pump.hold_items(reader, hold);
+    }
+
+    /// Ends a reader, and asks to store its last commit. It gets no further item.
+    pub fn stop_reading(&mut self, now: Now, reader: SubscriptionId) {
+        self.hold_items(reader, false);
+        let client = self.links.pump.client_mut();
+        self.positions.end(client, reader);
+        if client.unsubscribe(now, reader).is_ok() {
+            while client.poll_item(reader).is_some() {}
+        }
+    }
+
+    /// Joins a further sealed group. To replace a grant or a pass, join its group again with the
+    /// new [token](Group::token).
+    ///
+    /// # Errors
+    /// [`Error::Refused`], for the reasons of [`Client::join_group`].
+    pub fn join_group(&mut self, now: Now, group: Group) -> Result<GroupId, Error> {
+        let client = self.client_mut();
+        let joined = client.join_group(now, group);
+        expect_waiting_calls(client);
+        joined.map_err(|refused| Error::Refused(refused.reason))
+    }
+
+    /// Waits for the result of every submission, and then [closes](Self::close) the node. Keep
+    /// polling until [`Step::Finished`].
+    ///
+    /// Once every submission has its keys and its room, the node waits 60 s for the stations, and
+    /// longer while bytes advance.
+    pub fn finish(&mut self, now: Now) {
+        if !self.links.pump.is_closed() {
+            self.finishing.get_or_insert(now.mono);
+        }
+    }
+
+    /// Fails the submissions that have no result, asks to store the last commits, and closes the
+    /// links, which takes at most a second. Keep polling until [`Step::Finished`].
+    pub fn close(&mut self, now: Now) {
+        for reader in self.positions.readers() {
+            self.stop_reading(now, reader);
+        }
+        self.finishing = None;
+        self.client_mut().close(now);
+    }
+
+    /// The realm of a topic or a filter, for [`Publish::new`] and [`Subscribe::new`].
+    ///
+    /// # Errors
+    /// [`Error::NoRealm`].
+    pub fn realm_of(&self, topic: &str) -> Result<RealmId, Error> {
+        self.realm
+            .or_else(|| RealmId::of_topic(topic))
+            .ok_or(Error::NoRealm)
+    }
+
+    /// The client, for its id, its status and the contents of its [views](Client::view).
+    pub fn client(&self) -> &Client {
+        self.links.pump.client()
+    }
+
+    /// The client, for what an endpoint has no method for, such as records and hosting a
+    /// distributor. Leave the client's actions, items, links and timers to the endpoint.
+    pub fn client_mut(&mut self) -> &mut Client {
+        self.links.pump.client_mut()
+    }
+
+    /// The address of a station.
+    pub fn address(&self, station: StationRef) -> Option<&Address> {
+        self.links.address(station)
+    }
+
+    /// How often TLS has failed, by cause.
+    pub fn tls_faults(&self) -> TlsFaults {
+        self.links.faults
+    }
+}
+
+/// The driver's methods.
+impl Endpoint {
+    /// Runs the timers, and returns the next step.
+    pub fn poll(&mut self, now: Now) -> Step<'_> {
+        // An attempt can cause work even if it fails, such as a request for keys.
+        let mut has_retried = false;
+        let next = loop {
+            if let Some(request) = self.poll_store(now) {
+                return Step::Store(request);
+            }
+            if let Some(station) = self.poll_linked() {
+                return Step::Linked(station);
+            }
+            match self.links.next(now) {
+                Next::Other(Action::Settle { ticket, outcome })
+                    if let Some(id) = self.sending.settle(ticket) =>
+                {
+                    return Step::Settled(id, outcome.accepted().map_err(Error::NotAccepted));
+                }
+                Next::Other(Action::Ask { ask, question, .. }) if self.resolver.is_some() => {
+                    if let Some(answer) = self.resolver.as_mut().and_then(|it| it.resolve(question))
+                    {
+                        // A question that has timed out needs no answer.
+                        self.client_mut().answer(now, ask, answer).ok();
+                    }
+                }
+                Next::Idle if self.sending.has_waiting() && !has_retried => {
+                    has_retried = true;
+                    // The wait for outcomes begins when the client has the last submission.
+                    self.finishing = self.finishing.map(|_| now.mono);
+                    if let Some((id, refusal)) = self.sending.retry(&mut self.links, now) {
+                        return Step::Settled(id, Err(Error::Refused(refusal)));
+                    }
+                }
+                Next::Idle if self.is_ready_to_close(now) => self.close(now),
+                Next::Idle if self.links.have_ended() && self.positions.is_empty() => {
+                    return Step::Finished;
+                }
+                next => break next,
+            }
+        };
+        if let Next::Item(reader, Item::Notice(notice)) = &next {
+            self.positions.handle_notice(*reader, notice);
+        }
+        self.links.step(now, next, self.deadline(now))
+    }
+
+    /// Reports that a [`Step::Dial`] has succeeded. The node then runs TLS, unless the station's
+    /// address is a plain one.
+    ///
+    /// # Errors
+    /// [`Misuse::NotDialled`] if the node does not want this connection. Close the new socket.
+    /// [`Misuse::LocalNotAllowed`] for an [`Address::secured`], which needs `connected_with`.
+    pub fn connected(&mut self, now: Now, station: StationRef) -> Result<(), Misuse> {
+        self.start_link(now, station, None)
+    }
+
+    /// Like [`connected`](Self::connected), for a connection that the driver has secured itself.
+    /// The node reads and writes its plaintext.
+    ///
+    /// # Errors
+    /// [`Misuse::NotDialled`], or [`Misuse::LocalNotAllowed`] if the station needs TLS.
+    pub fn connected_with(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        binding: Binding,
+    ) -> Result<(), Misuse> {
+        self.start_link(now, station, Some(binding))
+    }
+
+    /// Reports that a [`Step::Dial`] has failed. The node dials again later.
+    ///
+    /// `reason` is a short code such as `connection_refused`, which the node's reports and status
+    /// show. `tidings_common::endpoint::dial_failure` finds the code of an I/O error.
+    pub fn failed(&mut self, now: Now, station: StationRef, reason: &'static str) {
+        self.links.failed(now, station, reason);
+    }
+
+    /// Reports that a read or a write has failed, or that the stream has ended. A [`Step::Close`]
+    /// follows, and the node dials again later.
+    pub fn disconnected(&mut self, now: Now, station: StationRef) {
+        self.failed(now, station, TlsFault::Io.text());
+    }
+
+    /// Takes all of these bytes from a station's socket. An empty slice does not end the stream.
+    ///
+    /// A station that is not in [`may_read`](crate::pump::Wait::may_read) may bring 1 MiB more.
+    /// Its link then ends, and the readers resume on the next one.
+    pub fn received(&mut self, now: Now, station: StationRef, bytes: &[u8]) {
+        self.links.pump.received(now, station, bytes);
+    }
+
+    /// Reports that the socket has accepted the first `count` bytes of a [`Step::Write`].
+    ///
+    /// Pass 0 if it is full. The node then offers the bytes again after the next [`Step::Wait`].
+    pub fn wrote(&mut self, now: Now, station: StationRef, count: usize) {
+        self.links.pump.wrote(now, station, count);
+    }
+
+    /// Reports that the request of a [`Step::Store`] would survive a power cut.
+    pub fn stored(&mut self, request: Store) {
+        match request {
+            Store::Epoch(reservation) => self.links.epoch_stored(reservation),
+            Store::Position(id, position) => self.positions.handle_answer(id, Some(position)),
+        }
+    }
+
+    /// Reports that the request of a [`Step::Store`] has failed. For an epoch, the submission that
+    /// needs it fails. For a position, the node asks again later, unless the reader has ended.
+    pub fn store_failed(&mut self, request: Store) {
+        match request {
+            Store::Epoch(_) if self.sending.has_waiting() => self.links.epochs = Epochs::Failed,
+            Store::Epoch(_) => self.links.epochs = Epochs::Idle,
+            Store::Position(id, _) => self.positions.handle_answer(id, None),
+        }
+    }
+
+    #[cfg(feature = "testbed")]
+    pub(crate) fn has_waiting_submissions(&self) -> bool {
+        self.sending.has_waiting()
+    }
+
+    fn start_link(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        binding: Option<Binding>,
+    ) -> Result<(), Misuse> {
+        self.links.connected(now, station, binding)?;
+        if !self.unannounced.contains(&station) {
+            self.unannounced.push(station);
+        }
+        Ok(())
+    }
+
+    /// When the endpoint's own parts need the next poll.
+    fn deadline(&self, now: Now) -> Option<Instant> {
+        // These waits have no timers, so each poll checks whether they are over.
+        let is_waiting = self.sending.has_waiting() || self.finishing.is_some();
+        let check_at = is_waiting.then(|| now.mono.saturating_add(MAX_SLEEP));
+        soonest(check_at, self.positions.deadline(self.client().extra_sleep))
+    }
+
+    fn poll_linked(&mut self) -> Option<StationRef> {
+        let is_up = |station: &StationRef| {
+            let client = self.client();
+            client.has_link_that(|it| it.station == *station && it.state == LinkState::Up)
+        };
+        let at = self.unannounced.iter().position(is_up)?;
+        Some(self.unannounced.remove(at))
+    }
+
+    fn poll_store(&mut self, now: Now) -> Option<Store> {
+        let epoch = self.links.epochs.poll_request().map(Store::Epoch);
+        epoch.or_else(|| {
+            self.positions
+                .poll_request(self.links.pump.client_mut(), now.mono)
+        })
+    }
+
+    fn is_ready_to_close(&self, now: Now) -> bool {
+        let Some(since) = self.finishing.filter(|_| !self.sending.has_waiting()) else {
+            return false;
+        };
+        let waited = now.mono.saturating_since(since);
+        !self.sending.has_sent() || is_finish_over(self.client(), now.mono, waited)
+    }
+}
