@@ -15,7 +15,7 @@ type Result<T = ()> = std::result::Result<T, Box<dyn Error>>;
 
 /// The data of `tidings demo`: a heading, and then one line for each day. The README beside the
 /// file names its source.
-const WEATHER: &str = include_str!("../../drivers/cli/data/seattle-weather.csv");
+const WEATHER: &str = include_str!("../../../drivers/cli/data/seattle-weather.csv");
 const TOPIC: &str = "demo/acme/weather";
 const SECOND: Duration = Duration::from_secs(1);
 /// How long the stations keep each fact.
