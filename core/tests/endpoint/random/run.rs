@@ -323,8 +323,8 @@ impl<'a> Run<'a> {
         (machine.reader, machine.filter) = (Some(reader), Some(filter));
         let earlier = machine.resumed.as_ref().map(|(_, filter)| *filter);
         let is_uncovered = earlier.is_some_and(|earlier| !covers(earlier, filter));
-        if queued != usize::from(is_uncovered) {
-            self.wrong_start.get_or_insert(format!(
+        if queued != usize::from(is_uncovered) && self.wrong_start.is_none() {
+            self.wrong_start = Some(format!(
                 "node {node} starts {filter:?} with {queued} notice(s), from a position for {earlier:?}"
             ));
         }
