@@ -22,8 +22,8 @@ pub struct Promise {
     node: NodeId,
     /// `None` until the client has started.
     run: Option<Run>,
-    /// Every publication so far.
-    signed: BTreeMap<PublicationHash, Fact>,
+    /// Every publication so far, and whether it is the rival of an earlier one.
+    signed: BTreeMap<PublicationHash, (Fact, bool)>,
 }
 
 /// The time of a wall clock that never jumps.
@@ -76,21 +76,22 @@ impl Promise {
             is_anycast: sent.one,
             payload: Fact::digest(&[sent.payload]),
         };
+        let is_rival = self.signed.values().any(|(other, _)| *other == fact);
+        self.signed.insert(sent.hash, (fact.clone(), is_rival));
+        let fact = self.distinguish(sent.hash, fact);
         if may_need_seal {
             self.checker.mark_unsealed(fact.clone());
         }
-        // The checker does not see seals. It would take a publication that differs from another
-        // only in its seal for a copy, and their conflict for a false one.
-        if sent.epoch.is_some() && self.signed.values().any(|other| *other == fact) {
-            let payload = Fact::digest(sent.hash.as_bytes());
-            let rival = Fact {
-                payload,
-                ..fact.clone()
-            };
-            self.checker.publish(true_date(now), rival, false);
-        }
-        self.signed.insert(sent.hash, fact.clone());
         self.checker.publish(true_date(now), fact, false);
+    }
+
+    /// The checker does not see seals. It would take a publication that differs from an earlier one
+    /// only in its seal for a copy, so such a rival gets its hash in place of its payload.
+    fn distinguish(&self, hash: PublicationHash, mut fact: Fact) -> Fact {
+        if matches!(self.signed.get(&hash), Some((signed, true)) if *signed == fact) {
+            fact.payload = Fact::digest(hash.as_bytes());
+        }
+        fact
     }
 
     pub fn handle_clock_jump(&mut self, before: Now, to: WallMs) {
@@ -101,8 +102,15 @@ impl Promise {
     }
 
     pub fn consume(&mut self, now: Now, reader: SubscriptionId, item: &Item) {
-        if let Some((run, item)) = self.run.zip(Seen::of(item)) {
-            (self.checker).consume(run, reader, item, true_date(now), now.wall);
+        let seen = match (Seen::of(item), item) {
+            (Some(Seen::Fact { fact, is_late }), Item::Fact(delivery)) => {
+                let fact = self.distinguish(delivery.hash(), fact);
+                Some(Seen::Fact { fact, is_late })
+            }
+            (seen, _) => seen,
+        };
+        if let Some((run, seen)) = self.run.zip(seen) {
+            (self.checker).consume(run, reader, seen, true_date(now), now.wall);
         }
     }
 
@@ -110,10 +118,7 @@ impl Promise {
     /// notices, as a crash does.
     pub fn check(&mut self, client: &mut Client) {
         self.stop_run(client);
-        // A fact that waits in its lane can outlive its time to live, which is a known defect
-        // (`core/tests/endpoint/random/known.rs`). `expiry.rs` checks that it was live on arrival.
-        let found = self.checker.check_streams();
-        if let Some(violation) = found.iter().find(|it| it.rule != 5) {
+        if let Some(violation) = self.checker.check_streams().first() {
             panic!("{violation}");
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! - each submission has one result, and one that the writer has refused never arrives;
 //! - each fact is sealed, and its time to live counts from the call, however long that waits;
-//! - the bed settles, and its checker finds no violation but the known ones.
+//! - the bed settles, and its checker finds no violation.
 //!
 //! Bit 0 of the options chooses TLS, and bit 1 a second station. Each step has two bytes.
 
@@ -158,12 +158,10 @@ impl Run {
         }
     }
 
-    /// `core/tests/endpoint/random/known.rs` describes the two defects of facts that wait.
     fn check_promise(&self) {
         // The bed has settled, so an error only says that no fact was sent.
-        for violation in violations(&self.bed).unwrap_or_default() {
-            let has_waited = violation.rule == 5 || violation.text.contains("(period_expired)");
-            assert!(has_waited, "{violation}");
+        if let Some(violation) = violations(&self.bed).unwrap_or_default().first() {
+            panic!("{violation}");
         }
     }
 }
