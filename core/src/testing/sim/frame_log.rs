@@ -5,7 +5,8 @@ use super::plan::Topics;
 use crate::code::{CloseReason, OutcomeCode, PublishRefusal, SkipReason, SubscribeRefusal};
 use crate::crypto::Profile;
 use crate::wire::{
-    Body, CreditLimits, Frame, MAX_MAX_FRAME, Pace, Publication, ResumeOutcome, Run, Subscribe,
+    Body, CreditLimits, DEFAULT_TTL_MS, Frame, MAX_MAX_FRAME, Pace, Publication, ResumeOutcome,
+    Run, SKEW_MS, Subscribe,
 };
 use crate::{Instant, SubscriptionId, WallMs};
 
@@ -93,6 +94,14 @@ pub(super) struct Fact {
     pub(super) seq: u64,
     pub(super) published_at: WallMs,
     pub(super) expires_at: WallMs,
+}
+
+impl Fact {
+    /// Whether its publisher has chosen a time to live. No plan chooses the default one.
+    pub(super) fn has_ttl(&self) -> bool {
+        let life = u64::from(DEFAULT_TTL_MS) + SKEW_MS;
+        self.expires_at != self.published_at.saturating_add(life)
+    }
 }
 
 /// A frame in flight.

@@ -29,7 +29,7 @@ fn parse_past(text: &str, now: u64, advice: &str) -> Result<WallMs, String> {
         now.saturating_sub(age.as_millis().try_into().unwrap_or(u64::MAX))
             .max(1)
     });
-    match parse_time(&text).or(age.ok()) {
+    match parse_time(&text).or_else(|| age.ok()) {
         Some(time) if time <= now => Ok(WallMs::new(time)),
         Some(_) => Err("that is in the future. a time without an offset is in UTC".into()),
         None => Err(format!(

@@ -25,6 +25,9 @@ pub(super) enum Drops {
         to: i64,
         waits: Duration,
     },
+    /// Facts that waited in their lanes had outlived their time to live at this time, by the
+    /// subscriber's clock.
+    Outlived { at: WallMs },
     /// The lost facts were published between these times, by their publishers' clocks.
     Published { from: WallMs, to: WallMs },
 }
@@ -46,6 +49,14 @@ impl Run {
         let client_run = self.subs[sub].client_run;
         let clock = &self.net.hosts[self.oracle.client_runs[client_run].host].clock;
         for (_, at, notice) in &sorted.notices {
+            if let Notice::Dropped {
+                reason: DropReason::HoldExpired,
+                to,
+                ..
+            } = **notice
+            {
+                drops.push(Drops::Outlived { at: to });
+            }
             match **notice {
                 Notice::Dropped {
                     reason, from, to, ..
@@ -100,6 +111,9 @@ impl Run {
         });
         let came: Vec<(usize, Instant)> = came.collect();
         drops.iter().any(|drops| match *drops {
+            Drops::Outlived { at } => {
+                fact.is_some_and(|fact| fact.has_ttl() && fact.expires_at < at)
+            }
             Drops::Published { from, to } => {
                 fact.is_some_and(|fact| (from..=to).contains(&fact.published_at))
             }

@@ -108,7 +108,7 @@ impl Run {
                     }
                     DropReason::Unanswered => plan.asks.is_some() || this.looked_up.is_some(),
                     DropReason::HoldExpired => {
-                        this.looked_up.is_some()
+                        (this.looked_up.is_some() || self.got_fact_with_ttl(sub))
                             && (self.clocks_may_differ() || self.went_stale(sub, at))
                     }
                     DropReason::HoldFull
@@ -327,6 +327,14 @@ impl Run {
         let client_run = &self.oracle.client_runs[self.subs[sub].client_run];
         let mut came = self.arrivals(sub).iter().filter(|(_, came)| **came <= at);
         came.any(|(number, _)| !self.is_live_at(client_run.host, *number, at))
+    }
+
+    /// Whether a fact has arrived that is dropped if it outlives its time to live in its lane.
+    fn got_fact_with_ttl(&self, sub: usize) -> bool {
+        let facts = self.arrivals(sub).keys();
+        facts
+            .filter_map(|number| self.oracle.publications[*number as usize].fact)
+            .any(|fact| fact.has_ttl())
     }
 
     /// Whether the client may have dropped a fact as out of date.
