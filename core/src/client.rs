@@ -1,4 +1,5 @@
-//! The protocol state of a node.
+//! The protocol state of a node, which publishes and subscribes through stations (servers). It does
+//! no I/O, so that any driver can run it on its own sockets and clocks.
 //!
 //! [`Client`] coordinates the other modules here. Each of those parts owns its state and its
 //! timers, and knows neither the client nor another part.
@@ -6,10 +7,10 @@
 //! `links` connects to the stations, and `publishing` sends on those links. `upstream` subscribes
 //! at the stations. An incoming publication passes through `duplicates`, `signature_checks` and
 //! `admission`, and `subscriptions` then orders and queues it. `groups` has the keys of sealed
-//! topics, `records` looks up membership, and `calls` implements requests and replies.
+//! (encrypted) topics, `records` looks up membership, and `calls` implements requests and replies.
 //!
-//! In these modules, a *reader* is a local subscription, and a *lane* orders the facts of one
-//! publisher on one topic for one reader.
+//! In these modules, a *reader* is a local subscription, and a *lane* orders the facts (verified
+//! publications) of one publisher on one topic for one reader.
 
 mod admission;
 mod calls;

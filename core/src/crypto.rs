@@ -1,6 +1,8 @@
 //! Keys, signatures and payload encryption.
 //!
-//! Implement [`Signer`] to keep the secret key outside the process.
+//! Nodes and stations prove their identity and sign publications with these keys. Payloads can be
+//! *sealed* (encrypted), so that the stations which relay them cannot read them. Implement
+//! [`Signer`] to keep the secret key outside the process.
 
 #[cfg(feature = "aws-lc")]
 mod aws_lc;

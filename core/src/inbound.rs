@@ -1,12 +1,14 @@
-//! The state machines that a publication passes between the link and the reader.
+//! The state machines that remove duplicates from incoming publications, filter them by publisher,
+//! order them and queue them for the reader.
 //!
 //! Each machine can be used on its own, with storage that the caller provides. `Client` combines
 //! them.
 //!
 //! A publication meets them in this order: `dedup` drops copies, `verdicts` says whether the
-//! publisher is admitted, a `lane` restores the publisher's order with one `order` for each epoch,
-//! and `queue` holds the result for the reader. Beside that path, `continuity` reports outages of
-//! the stations, and `drop_report` counts what the node itself has dropped.
+//! publisher is admitted, a `lane` restores the publisher's order with one `order` for each epoch
+//! (run of that publisher), and `queue` holds the result for the reader. Beside that path,
+//! `continuity` reports outages of the stations, and `drop_report` counts what the node itself has
+//! dropped.
 
 pub mod continuity;
 pub mod dedup;

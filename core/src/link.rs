@@ -1,4 +1,5 @@
-//! The state machine of one link: its handshake (WIRE.md section 8), keepalive and timeouts.
+//! The state machine of one link, an authenticated connection to a station (server): its handshake
+//! (WIRE.md section 8), keepalive and timeouts.
 //!
 //! A [`Link`] authenticates the peer and detects when it stops responding. It takes about a
 //! kilobyte and never allocates. Deadlines use the monotonic clock.

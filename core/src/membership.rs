@@ -1,8 +1,9 @@
-//! Who belongs to a private realm, and how its members get their group's keys.
+//! Who belongs to a private realm (a topic namespace that keeps strangers out), and how its members
+//! get the keys that encrypt their topics.
 //!
 //! Start at `record`, the signed statements about members, which the `issuer` writes and renews. A
-//! `grant` or a `pass` entitles a node to keys. The `distributor` hands those out, and each member
-//! holds them in a `keyring`.
+//! `grant` entitles a member to keys, and a short-lived `pass` does so for a reader that is no
+//! member. The `distributor` hands those out, and each member holds them in a `keyring`.
 
 #[cfg(feature = "alloc")]
 pub mod distributor;

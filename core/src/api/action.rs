@@ -1,8 +1,9 @@
 //! The actions that a client or a station asks its driver to carry out, and the driver's answers.
 //!
-//! The core does no I/O, so it queues an action when it needs a connection, has output or has a
-//! result for the application. The queue is bounded: it holds at most one `Ready` per link and
-//! subscription, one `Settle` per ticket and one `Dial` per station. Reports are rate-limited, and
+//! The driver is the code that gives the core its sockets and clocks. The core does no I/O, so it
+//! queues an action when it needs a connection, has output or has a result for the application. The
+//! queue is bounded: it holds at most one `Ready` per link and subscription, one `Settle` per
+//! ticket (the handle of a publication) and one `Dial` per station. Reports are rate-limited, and
 //! `ClientLimits` bounds the questions that await an answer.
 
 use alloc::boxed::Box;

@@ -1,4 +1,7 @@
-//! Errors that end a link, and errors returned to callers.
+//! The error types of the core: `LinkError`, which ends a link, and the errors of its methods.
+//!
+//! A link is an authenticated connection to a station (a server). Each `LinkError` has a code and
+//! an explanation, so that the other side and an operator can learn why the link ended.
 
 #[cfg(feature = "alloc")]
 mod call;

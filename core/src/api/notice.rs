@@ -1,4 +1,7 @@
-//! The items a subscription delivers: facts, and notices about anything that may be missing.
+//! The items that a subscription delivers: facts (verified messages) and notices.
+//!
+//! A `Notice` reports a possible loss or a change of state, such as an outage. Notices come in the
+//! same stream as the facts, so that the reader learns what may be missing and why.
 
 use alloc::boxed::Box;
 use alloc::string::String;

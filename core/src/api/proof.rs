@@ -1,7 +1,8 @@
 //! The types with which a reader checks that it has received everything from a publisher.
 //!
 //! A publisher can sign *tallies*, which list what it has sent. A `Proof` is the span of time for
-//! which the reader has every listed fact, and a `Demand` is the span that the reader requires.
+//! which the reader has every listed fact (message), and a `Demand` is the span that the reader
+//! requires.
 
 use core::fmt;
 

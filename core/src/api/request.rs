@@ -1,4 +1,9 @@
-//! The arguments for subscribing, publishing and joining a group.
+//! The arguments for subscribing, publishing and joining a group, which is a set of topics that
+//! share encryption keys.
+//!
+//! An application builds these values to state the options of each request, such as which
+//! publishers a subscription accepts (its `Sources`), where it starts, and what happens when its
+//! queue is full.
 
 use alloc::boxed::Box;
 use alloc::string::String;

@@ -1,6 +1,8 @@
 //! Reason codes, with their meaning and the recommended action (WIRE.md section 10).
 //!
-//! A test compares these tables with `vectors/codes.json`, which is generated from WIRE.md.
+//! Refusals, notices and errors carry these codes, so that programs can match on them and
+//! `tidings explain` can describe them. A test compares these tables with `vectors/codes.json`,
+//! which is generated from WIRE.md.
 
 #[allow(deprecated, reason = "keeps the old path working")]
 pub use crate::compat::deprecated::Explained;

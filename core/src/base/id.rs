@@ -1,6 +1,8 @@
-//! Ids of realms, nodes and publications (WIRE.md section 4), and local handles.
+//! The ids of realms (topic namespaces), nodes and publications (WIRE.md section 4), and the
+//! handles by which a caller names local objects such as links.
 //!
-//! Handles carry a generation, so a stale handle never refers to a newer object.
+//! Each has its own type, so that one cannot be passed for another. Handles carry a generation, so
+//! a stale handle never refers to a newer object.
 
 use core::fmt;
 use core::str::FromStr;

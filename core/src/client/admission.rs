@@ -1,24 +1,25 @@
 //! Decides which publishers each subscription (a *reader*) accepts.
 //!
-//! A signature proves who published a fact, but the reader's sources decide whether it wants that
-//! publisher. A list of nodes is checked directly. Membership of a realm or an organisation needs a
-//! lookup, which the coordinator performs and whose verdict is cached here. Only a verified
-//! publication can start a lookup, and each realm has a rate limit for them. A publisher's facts
-//! wait during its lookup, and are released in arrival order.
+//! A signature proves who published a fact (a message), but the reader's *sources*, its rule for
+//! publishers, decide whether it wants that publisher. A list of nodes is checked directly.
+//! Membership of a realm or an organisation needs a lookup, which the coordinator performs and
+//! whose verdict is cached here. Only a verified publication can start a lookup, and each realm has
+//! a rate limit for them. A publisher's facts wait during its lookup, and are released in arrival
+//! order.
 //!
 //! A refusal is counted, but is not a loss unless the fact is a topic's last value. If a lookup
 //! fails or cannot start, the facts are dropped and the reader gets a notice. A reader that
-//! withholds credit is *patient* instead: it keeps the facts in a *hold* and retries, for as long
-//! as `postpone` allows. A publisher that the reader has never admitted is a *stranger*. Strangers
-//! must not block the reader, so the time, the memory and the credit that their holds take are
-//! limited.
+//! withholds credit (uses flow control) is *patient* instead: it keeps the facts in a *hold* and
+//! retries, for as long as `postpone` allows. A publisher that the reader has never admitted is a
+//! *stranger*. Strangers must not block the reader, so the time, the memory and the credit that
+//! their holds take are limited.
 //!
-//! A fact that was admitted can then wait long for its key. At the end of such a wait, a *review*
-//! looks its publisher up again, to learn of a theft of that publisher's key.
+//! A fact that was admitted can then wait long for its decryption key. At the end of such a wait, a
+//! *review* looks its publisher up again, to learn of a theft of that publisher's key.
 //!
 //! `policies` has each subscription's sources. `deferred` stores the facts that wait. `holds` lets
-//! them outlast a lookup, for a reader that withholds credit. `tenures` has the terms by which the
-//! source `invited` judges each fact's date.
+//! them outlast a lookup, for a reader that withholds credit. `tenures` has the terms (periods of
+//! membership) by which the source `invited` judges each fact's date.
 
 mod deferred;
 mod holds;

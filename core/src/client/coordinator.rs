@@ -1,9 +1,11 @@
-//! The client itself. It owns the parts, and passes the results of one to the next.
+//! Defines `Client`, which does a node's publishing and subscribing without any I/O. It owns the
+//! *parts* (links, publishing, subscriptions and so on), and passes the results of one to the next.
 //!
 //! The parts do not name each other. This file and its child modules connect them, either by
 //! passing values or by lending one part to another through a trait such as `Host`. An input
 //! advances the clock, goes to the part that owns its subject, and leaves actions, frames and items
-//! for the driver to poll. The monotonic time that the parts see never goes back.
+//! for the driver, which does the I/O, to poll. The monotonic time that the parts see never goes
+//! back.
 //!
 //! A refused command returns its reason at once. A protocol error or a silent station ends only
 //! that link, and the client dials again. An invalid publication is counted and leaves its link up.
@@ -11,10 +13,10 @@
 //!
 //! This file holds the methods for publishing, subscribing and driving. `receive` is the path of an
 //! incoming publication, and `dispatch` routes frames and timers. `credit` paces the stations by
-//! the readers, `reading` serves the drivers' `read` and `submit`, and `stored` serves the outbox.
-//! `network` serves a driver whose network, clock or membership changes, and `journal` a test.
-//! `calls`, `distribution`, `presence`, `pulls`, `records`, `subscriptions` and `views` connect the
-//! part of that name.
+//! the readers, `reading` serves the drivers' `read` and `submit`, and `stored` serves the outbox
+//! (a send queue on disk). `network` serves a driver whose network, clock or membership changes,
+//! and `journal` a test. `calls`, `distribution`, `presence`, `pulls`, `records`, `subscriptions`
+//! and `views` connect the part of that name.
 
 mod calls;
 mod credit;

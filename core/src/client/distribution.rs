@@ -1,8 +1,8 @@
 //! Remembers which of a client's calls and services belong to the distribution of group keys.
 //!
-//! A *distributor* serves group keys, and a member fetches them with a call, which is called a
-//! *pull*. The coordinator must tell those services and calls from the application's own.
-//! `coordinator/distribution.rs` and `coordinator/pulls.rs` do the work.
+//! A *distributor* serves the keys that encrypt a group of topics, and a member fetches them with a
+//! call, which is called a *pull*. The coordinator must tell those services and calls from the
+//! application's own. `coordinator/distribution.rs` and `coordinator/pulls.rs` do the work.
 
 use alloc::boxed::Box;
 

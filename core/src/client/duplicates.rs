@@ -1,4 +1,4 @@
-//! Recognises copies of publications that were already accepted.
+//! Recognises copies of publications that were already accepted, so that each is delivered once.
 //!
 //! A node subscribes at all its stations, so most publications arrive more than once. This table
 //! rejects the copies before their signatures are checked. Only verified publications enter it, so
@@ -6,15 +6,15 @@
 //! the stations, judges copies for itself, so the keys of its entries are salted.
 //!
 //! A publication is remembered until it expires. When the table is full, an entry is evicted early
-//! if the readers' *lanes*, which order each sequence, would recognise a copy by its number. A
-//! publication that is dated later than all evicted entries of its sequence is no copy of one. If
-//! it reuses a number, its lane reports the conflict. If no entry can be evicted, the coordinator
-//! drops the new fact with `DedupFull`, unless it is history that `leave_to_lanes` accepts. Readers
-//! get a `Warning` before the table is full.
+//! if the readers' *lanes* (reorder buffers), which order each publisher's numbered sequence, would
+//! recognise a copy by its number. A publication that is dated later than all evicted entries of
+//! its sequence is no copy of one. If it reuses a number, its lane reports the conflict. If no
+//! entry can be evicted, the coordinator drops the new publication with `DedupFull`, unless it is
+//! history that `leave_to_lanes` accepts. Readers get a `Warning` before the table is full.
 //!
 //! A fast batch-signed stream would fill the table within minutes. Its entries are therefore
 //! evicted much sooner, which keeps the table small enough for the processor's cache. So are those
-//! of a large fleet, which would otherwise take half of a reader's memory.
+//! of a large fleet of publishers, which would otherwise take half of a reader's memory.
 
 use alloc::collections::VecDeque;
 

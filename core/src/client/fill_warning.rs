@@ -1,9 +1,9 @@
-//! Warns readers before a table is full.
+//! Warns a client's subscribers before one of its bounded tables is full.
 //!
-//! The duplicate table, the verdict cache and each subscription's tables own a `FillWarning`, and
-//! pass it their fill level. It returns one `Notice::Warning` at `WARN_AT`, so that an operator can
-//! raise the limit before facts are dropped. A level that hovers around that threshold causes no
-//! further notices.
+//! The duplicate table, the cache of verdicts on publishers and each subscription's tables own a
+//! `FillWarning`, and pass it their fill level. It returns one `Notice::Warning` at `WARN_AT`, so
+//! that an operator can raise the limit before publications are dropped. A level that hovers around
+//! that threshold causes no further notices.
 
 use crate::api::notice::Notice;
 

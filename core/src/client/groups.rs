@@ -1,16 +1,18 @@
-//! The sealed groups that a client has joined: key requests, decryption and the seal policy.
+//! End-to-end encryption for a client: holds the keys of the groups that it has joined, requests
+//! missing ones, and enforces each group's policy on unencrypted publications.
 //!
 //! A group is the set of topics under one prefix, which share rotating keys. This part finds a
-//! topic's group, seals and opens with its keyring, and passes the keyring's requests on. Those go
-//! to the driver as `Action::Ask`, unless the client *pulls* the keys from a distributor itself.
-//! After a change to a group, `refresh` sends its requests and sets its timer.
+//! topic's group, seals (encrypts) and opens (decrypts) with its keyring, and passes the keyring's
+//! requests on. Those go to the driver as `Action::Ask`, unless the client itself *pulls* (fetches)
+//! the keys from a distributor, which is a key service. After a change to a group, `refresh` sends
+//! its requests and sets its timer.
 //!
 //! A new publication under a joined prefix must be sealed, so without a key it is refused. An
-//! incoming fact waits in its lane (its reader's queue for that publisher and topic) while its key
-//! is unknown. An unsealed fact waits for the group's policy, and is refused if that requires a
-//! seal. When a request ends, a `KeyUpdate` wakes the lanes. After a failure, their facts are
-//! reported as `Unopened`, unless `wait_out` lets them wait for a retry. The driver learns the
-//! state of a group from `Action::Keys`.
+//! incoming fact (verified publication) waits in its lane (its reader's queue for that publisher
+//! and topic) while its key is unknown. An unsealed fact waits for the group's policy, and is
+//! refused if that requires a seal. When a request ends, a `KeyUpdate` wakes the lanes. After a
+//! failure, their facts are reported as `Unopened`, unless `wait_out` lets them wait for a retry.
+//! The driver learns the state of a group from `Action::Keys`.
 
 mod activity;
 mod archive;

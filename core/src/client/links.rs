@@ -1,10 +1,11 @@
-//! The links to the configured stations: dialling, the handshake and each link's output queue.
+//! Manages a client's links, its authenticated connections to the stations (servers): dialling, the
+//! handshake and each link's output queue.
 //!
 //! Each station has at most one link, on which the other parts send. Frames leave in the order in
 //! which they were queued, except that the connection's own frames and those of `send_urgent` go
-//! first. A publication is queued only as a ticket, so that it can still be signed in a batch or
-//! withdrawn. Consecutive members of a batch may leave in one frame, called a *run*. A publication
-//! counts as written only when the driver has reported its last byte.
+//! first. A publication is queued only as a ticket (a handle), so that it can still be signed in a
+//! batch or withdrawn. Consecutive members of a batch may leave in one frame, called a *run*. A
+//! publication counts as written only when the driver has reported its last byte.
 //!
 //! If a handshake, the keepalive or the answer to a publication times out, `handle_timeout` returns
 //! the link for the coordinator to end. A link ends in two steps. `stop` discards its queue and

@@ -1,11 +1,12 @@
 //! Outgoing publications, from numbering and signing until their outcome is known.
 //!
 //! A publication may go to several stations, and each of them may answer, refuse or fall silent.
-//! `Publishing` keeps it as an `Unsettled` under its ticket, and *settles* it exactly once: it
-//! removes the publication and reports one outcome to its `Audience`. That happens when the answers
-//! are complete, at its deadline, when the application or the outbox takes it back, or when the
-//! client closes. Without any answer by the deadline, the outcome is `Unknown`. When the tickets or
-//! a link's window are used up, a new request is refused with `WouldBlock`.
+//! `Publishing` keeps it as an `Unsettled` under its ticket (handle), and *settles* it exactly
+//! once: it removes the publication and reports one outcome to its `Audience`. That happens when
+//! the answers are complete, at its deadline, when the application or the outbox (a send queue on
+//! disk) takes it back, or when the client closes. Without any answer by the deadline, the outcome
+//! is `Unknown`. When the tickets or a link's window are used up, a new request is refused with
+//! `WouldBlock`.
 //!
 //! A client with `resend_for` is *resending*: it also retries after a transient refusal, such as
 //! `draining`, and it keeps each sequence in order while it does.

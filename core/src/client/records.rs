@@ -1,14 +1,15 @@
 //! Finds and stores records, the signed statements about membership, at the stations.
 //!
 //! An *exchange* sends one frame to several stations and collects their answers. A submission is
-//! one exchange. A lookup needs one for each key on the way from the realm key to its answer.
-//! Each exchange has a timeout of its own, which lasts while a slow link advances.
+//! one exchange. A lookup needs one for each key in the chain of signatures from the realm key, the
+//! root of trust, to its answer. Each exchange has a timeout of its own, which lasts while a slow
+//! link advances.
 //!
 //! One station may lack a record or its revocation, so a lookup merges the verified answers of up
 //! to `MAX_STATIONS_ASKED`. After the first valid answer, the others have `GRACE_MS`. A station
-//! that is silent or sends an invalid record moves to the end of the list. If its answer is missing
-//! and no other has a valid record or a tombstone, the result is `Unanswered` and not a denial. A
-//! submission has one result for each station.
+//! that is silent or sends an invalid record moves to the end of the order in which stations are
+//! asked. If its answer is missing and no other has a valid record or a tombstone (a revocation),
+//! the result is `Unanswered` and not a denial. A submission has one result for each station.
 //!
 //! A request fails at once with `NoStation` without a link, and with `Busy` at `RECORD_REQUESTS`.
 //! Nothing is cached or retried here.

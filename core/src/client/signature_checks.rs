@@ -1,4 +1,5 @@
-//! Verifies signatures, either at once or by asking the driver.
+//! Verifies the signatures of incoming publications, either at once or by asking the driver (the
+//! code that does the client's I/O).
 //!
 //! With `Verification::Asked`, the driver verifies on other threads or in hardware, and the
 //! publication waits here for its answer. Anyone can send an unverified publication, so the pending
@@ -10,8 +11,8 @@
 //! Members of a batch share a check only if each one's own path leads to the same signed root. A
 //! copy with a corrupted path therefore cannot decide the fate of the real publication.
 //!
-//! History leaves in the order of its arrival, however the driver answers. A reader starts each
-//! sequence at the first fact that it sees, so an overtaken one would be late.
+//! Replayed history leaves in the order of its arrival, however the driver answers. A reader starts
+//! each sequence at the first publication that it sees, so an overtaken one would be late.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

@@ -1,7 +1,7 @@
 //! The snapshots that a client returns about itself.
 //!
 //! These are plain public values for monitoring, which `Client::status` and `Client::group` fill
-//! in. A *lane* orders the facts of one publisher on one topic for one subscription.
+//! in. A *lane* orders the messages of one publisher on one topic for one subscription.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -1,4 +1,5 @@
-//! All local subscriptions: which of them want a topic, and the limits that they share.
+//! Holds all local subscriptions of a client, routes each verified publication (a *fact*) to those
+//! that match its topic, and enforces the limits that they share.
 //!
 //! Each [`Subscriber`] owns its *lanes*, which order the facts of one publisher on one topic, and
 //! its *stream*, which is the queue that its reader takes from. The owner of [`Subscriptions`]
@@ -7,9 +8,9 @@
 //!
 //! All subscribers share `ClientLimits::held_bytes` and `ClientLimits::lanes`. When the bytes run
 //! out, the largest queue that does not pause loses its oldest items, and its reader gets `Lagged`.
-//! When the lanes run out, an idle one rests early if its subscription allows that. If there is
-//! still no room, the new fact is dropped and its reader gets a notice. A subscription that has
-//! ended stays here until its reader has taken `Ended`.
+//! When the lanes run out, an idle one *rests* early, which leaves only its progress in memory, if
+//! its subscription allows that. If there is still no room, the new fact is dropped and its reader
+//! gets a notice. A subscription that has ended stays here until its reader has taken `Ended`.
 
 mod active_lane;
 mod budget;

@@ -1,8 +1,8 @@
 //! The values that pass between the parts of a client.
 //!
 //! A part may not name its siblings, so their shared types stand here: first those of an incoming
-//! publication, then those of an outgoing one and of the outbox. `PublishSink` is the trait through
-//! which `Publishing` sends on `Links`.
+//! publication, then those of an outgoing one and of the outbox (the send queue on disk).
+//! `PublishSink` is the trait through which `Publishing` sends on `Links`.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

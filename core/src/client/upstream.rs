@@ -1,9 +1,11 @@
-//! The subscriptions at the stations, and the interruptions, replays and gaps of each.
+//! Keeps a client's subscriptions in place at its stations (servers), resumes them after an outage,
+//! and reports their interruptions and gaps.
 //!
 //! Local subscriptions (*readers*) with the same realm and filter share one upstream subscription,
-//! which is requested on every link. A reader that withholds credit, reads history or resumes is
-//! *exclusive*, and has one of its own. That of a view uses only one link. Inputs queue
-//! [`UpstreamEvent`]s, which the coordinator drains afterwards.
+//! which is requested on every link. A reader that withholds credit (uses flow control), reads
+//! history or resumes is *exclusive*, and has one of its own. That of a view (a table of last
+//! values) uses only one link. Inputs queue [`UpstreamEvent`]s, which the coordinator drains
+//! afterwards.
 //!
 //! A *carrier* is a link whose station has accepted the subscription. `Continuity` keeps each
 //! carrier's position beyond the end of its link, so that the next link can ask for a replay. It
@@ -12,7 +14,8 @@
 //! about an accepted one, the coordinator ends its link.
 //!
 //! `request` asks a station, `frames` handles what it sends, and `pacing` grants credit. `history`
-//! decides which station replays what, and `peers` whose part of a kept realm is outstanding.
+//! decides which station replays what, and `peers` tracks which stations' publications have yet to
+//! arrive from a kept (persistent) realm.
 
 mod frames;
 mod history;

@@ -1,7 +1,8 @@
-//! The views of a client, and the subscriptions through which they read.
+//! Holds a client's *views*, which keep the newest publication of each topic, and schedules their
+//! updates.
 //!
-//! A view keeps the newest fact of each topic (see `crate::latest`). An update of a view needs the
-//! whole client, so it cannot run while another part is at work. This part only notes that an
+//! A view reads through subscriptions of its own (see `crate::latest`). An update of a view needs
+//! the whole client, so it cannot run while another part is at work. This part only notes that an
 //! update is due. `coordinator/views.rs` then runs it after the present input, or on a timer.
 
 use alloc::string::String;

@@ -1,6 +1,7 @@
-//! Hashing, sealing and signing with AWS-LC, whose results equal those of the portable code.
+//! Faster hashing, encryption and signing with AWS-LC (feature `aws-lc`). The results equal those
+//! of the portable code.
 //!
-//! It is no faster at verifying, so every build verifies with the same code.
+//! AWS-LC is no faster at verifying, so every build verifies with the same code.
 
 use alloc::boxed::Box;
 

@@ -1,4 +1,5 @@
-//! Derives a group's key for one period from a long-term secret (WIRE.md section 13.5).
+//! Derives the key that encrypts a group of topics for one rotation period from a long-term secret
+//! (WIRE.md section 13.5).
 //!
 //! Whoever has the secret can compute the same keys again, so they need not be stored.
 

@@ -1,5 +1,5 @@
-//! Hashes several publications or tree nodes together, which halves the cost with the `simd`
-//! feature.
+//! Hashes several publications, or several nodes of a batch signature's hash tree, together. That
+//! halves the cost with the `simd` feature.
 
 #[cfg(simd_hash)]
 mod simd;

@@ -1,7 +1,8 @@
 //! Payload encryption with ChaCha20-Poly1305: scheme 2 of WIRE.md section 6.1.
 //!
-//! Each publisher has its own subkey, so nonces cannot collide between group members. The
-//! associated data binds a ciphertext to its publication.
+//! This *sealing* keeps a payload from the stations that relay it. The members of a group share a
+//! key for each period, from which each publisher derives its own subkey, so nonces cannot collide
+//! between group members. The associated data binds a ciphertext to its publication.
 
 use core::fmt;
 

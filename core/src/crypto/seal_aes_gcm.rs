@@ -1,8 +1,8 @@
 //! Payload encryption with AES-256-GCM: scheme 1, for interoperation (feature `aes-gcm`).
 //!
-//! The labels differ from scheme 2, so no key serves two ciphers. The associated data omits the
-//! epoch and the key id. The client therefore only decrypts this scheme, and derives each subkey on
-//! demand.
+//! The key derivation labels differ from those of scheme 2 (ChaCha20-Poly1305), so no key serves
+//! two ciphers. The associated data omits the epoch (the publisher's run) and the key id. The
+//! client therefore only decrypts this scheme, and derives each publisher's subkey on demand.
 
 use core::fmt;
 

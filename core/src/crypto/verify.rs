@@ -1,4 +1,5 @@
-//! Strict Ed25519 verification without decompressing R.
+//! Strict Ed25519 verification, which rejects weak keys and malleable signatures. It saves time by
+//! not decompressing the signature's point R.
 //!
 //! For canonical keys, the result equals that of `VerifyingKey::verify_strict`. Decoding rejects
 //! small-order keys. Verification rejects the eight canonical small-order encodings of R. No

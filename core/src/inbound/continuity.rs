@@ -1,9 +1,9 @@
 //! Tracks outages of one subscription at the stations, and reports what may be missing.
 //!
 //! A *carrier* is a link whose station has accepted the subscription. Stations of one *mesh*
-//! deliver the same publications, so one carrier per mesh is enough. A carrier's *level* is the
-//! time up to which everything that its station accepted has been received. It follows the time at
-//! which a `progress` was sent, which the caller estimates.
+//! (cluster) deliver the same publications, so one carrier per mesh is enough. A carrier's *level*
+//! is the time up to which everything that its station accepted has been received. It follows the
+//! time at which a `progress` was sent, which the caller estimates.
 //!
 //! When a carrier ends, publications after its level may be missing, unless another carrier of its
 //! mesh covers that time. In detail:

@@ -1,4 +1,5 @@
-//! Recognises publications that were received before.
+//! Recognises publications that were received before, so that a client or station can drop the
+//! copies that resending and redundant routes cause.
 //!
 //! Lookup and [`Dedup::commit`] are separate calls, so that the caller can verify in between and a
 //! forgery is never recorded. An entry is found by 16 bytes of the publication's hash, or by a
@@ -6,8 +7,9 @@
 //!
 //! Every call does bounded work. Entries never move, and the index grows one bucket at a time.
 //!
-//! An entry expires when both clocks agree. Entries wait in a timer wheel with 16 s of monotonic
-//! time per list. If a list is due before an entry's wall time, that entry moves to a later list.
+//! An entry expires when the monotonic clock and the wall clock agree. Entries wait in a timer
+//! wheel with 16 s of monotonic time per list. If a list is due before an entry's wall time, that
+//! entry moves to a later list.
 //!
 //! The table never forgets an unexpired entry on its own, because a copy would then pass as new.
 //! When it is full, or a publisher has used up its quota, a commit fails with [`DedupFull`]. The

@@ -1,9 +1,10 @@
 //! Merges repeated drops into one notice per reason.
 //!
-//! A node drops facts when it is overloaded, and a notice for each would fill the reader's queue.
-//! The first drop therefore opens a *report*, and later drops for the same reason add to it. The
-//! report ends after [`QUIET`] without a drop, or after [`LONGEST`] if the drops continue. Every
-//! drop is counted in exactly one report. If the slots run out, a report ends early.
+//! A node drops incoming publications when it is overloaded, and a notice for each would fill the
+//! reader's queue. The first drop therefore opens a *report*, and later drops for the same reason
+//! add to it. The report ends after [`QUIET`] without a drop, or after [`LONGEST`] if the drops
+//! continue. Every drop is counted in exactly one report. If the slots run out, a report ends
+//! early.
 
 use crate::base::time::{Duration, Instant, Now, WallMs};
 

@@ -1,9 +1,11 @@
-//! Synthetic epochs for publications that carry none.
+//! Guesses an epoch for publications that carry none, so that they can still be ordered across
+//! their publisher's restarts.
 //!
-//! An epoch tells one run of a publisher from the next. Without it, a lane must guess from the
-//! numbers: one within [`JUMP`] of an expected number continues that epoch, and any other begins a
-//! new one. The guess can be wrong in both directions. A longer loss looks like a restart, and a
-//! restart after a short run looks like reused numbers, which the lane detects by other evidence.
+//! An epoch tells one run of a publisher from the next. Without it, a lane (reorder buffer) must
+//! guess from the sequence numbers: one within [`JUMP`] of an expected number continues that epoch,
+//! and any other begins a new one. The guess can be wrong in both directions. A longer loss looks
+//! like a restart, and a restart after a short run looks like reused numbers, which the lane
+//! detects by other evidence.
 
 /// The greatest distance from the next expected number, in either direction, that still continues a
 /// sequence.

@@ -1,7 +1,9 @@
-//! The facts of one publisher on one topic in one subscription.
+//! A *lane* is a reorder buffer. It puts the messages (*facts*) of one publisher on one topic in
+//! order for one subscription, and reports those that are missing.
 //!
-//! A lane assigns facts to epochs, orders two epochs side by side, and reports gaps, restarts and
-//! conflicts. The lanes of a `Client` follow more epochs. Timers use the monotonic clock.
+//! An *epoch* is one run of the publisher. A lane assigns facts to epochs, orders two epochs side
+//! by side, and reports gaps, restarts and conflicts. The lanes of a `Client` follow more epochs.
+//! Timers use the monotonic clock.
 //!
 //! Facts arrive from several stations, so they can be out of order, and a restarted publisher's new
 //! epoch can overtake its old one. Each epoch therefore has its own `Order`, with an *edge* up to
@@ -9,9 +11,9 @@
 //! in which the lane decided them.
 //!
 //! A number that stays missing for the order timeout is reported as `Skipped`, except in
-//! `latest_only` or for a sparse source. A lane that may have forgotten an epoch reports
-//! `Resynced`. A full lane evicts nothing: it returns the fact as `Busy`, and the caller must poll,
-//! or give that number up.
+//! `latest_only` or for a sparse source, whose numbers are not contiguous. A lane that may have
+//! forgotten an epoch reports `Resynced`. A full lane evicts nothing: it returns the fact as
+//! `Busy`, and the caller must poll, or give that number up.
 
 #[cfg(feature = "alloc")]
 mod compact;

@@ -1,4 +1,5 @@
-//! Restores the order of one epoch of one publisher on one topic.
+//! Puts messages (*facts*) back in the order of their sequence numbers, for one epoch (run) of one
+//! publisher on one topic. They can arrive out of order because several stations deliver them.
 //!
 //! The *edge* is the highest sequence number up to which everything has been decided: delivered,
 //! skipped or closed. Facts above the edge are held until the gap before them fills or times out.

@@ -4,7 +4,7 @@
 //! counts them exactly. Neither that notice nor the end takes a slot.
 //!
 //! An overflow right after the reader took a `Lagged` evicts a quarter of the queue. A reader that
-//! is always too slow thus sees one `Lagged` per quarter instead of one per fact.
+//! is always too slow thus sees one `Lagged` per quarter instead of one per message.
 //!
 //! The other policies of [`OnFull`] end the queue, or ask the caller to pause its input. With each
 //! of them, the reader gets every accepted item in order, or a `Lagged` in its place.

@@ -1,14 +1,17 @@
-//! Caches whether publishers are admitted, and tracks the lookups that find out.
+//! Caches the *verdicts* on whether a subscriber accepts (admits) each publisher, so that not every
+//! message needs a membership lookup. It also tracks the lookups in progress.
 //!
-//! The caller chooses the key, performs the lookups and stores the facts that wait for them.
+//! The caller chooses the key, performs the lookups and stores the messages (*facts*) that wait for
+//! them.
 //!
-//! A verdict expires as soon as either clock says so. Use never extends it, and setting the wall
-//! clock back does not revive an admission that was seen to expire. An admitted publisher stays
-//! *known* for another `cache_ttl_ms`, which lets it use the reserved half of a
-//! [`LookupRateLimit`]. A full cache evicts only expired admissions, oldest first.
+//! A verdict expires as soon as the monotonic clock or the wall clock says so. Use never extends
+//! it, and setting the wall clock back does not revive an admission that was seen to expire. An
+//! admitted publisher stays *known* for another `cache_ttl_ms`, which lets it use the reserved half
+//! of a [`LookupRateLimit`]. A full cache evicts only expired admissions, oldest first.
 //!
-//! A reader that withholds credit must not wait for an admission to expire. Its lookups may
-//! therefore borrow the room of the refusals. An admission without room is used but not cached.
+//! A reader that withholds credit (uses flow control) must not wait for an admission to expire. Its
+//! lookups may therefore borrow the room of the refusals. An admission without room is used but not
+//! cached.
 //!
 //! Each key has at most one lookup at a time, which all facts under that key share. If that lookup
 //! fails or times out, or a limit prevents it, the caller gets a [`SourceDrop`] to report as a

@@ -1,10 +1,12 @@
-//! One connection of a client or a station, between the driver's bytes and the owner's frames.
+//! Turns the bytes of one connection into frames for its *owner*, a client or a station, so that
+//! both share the code for framing, handshakes and timeouts.
 //!
 //! A [`Connection`] wraps a [`Link`], which has the handshake and the keepalive. It splits the
 //! input into frames, and records when its owner pauses reading, so that timeouts can leave that
-//! time out. It also has a priority queue, in which handshake frames, probes and answers go ahead
-//! of the owner's other output. Consecutive acceptances of publications can share one frame if the
-//! peer supports that. [`Connections`] holds all connections of one owner, with their deadlines.
+//! time out. It also has a priority queue, in which handshake frames, probes (pings) and answers go
+//! ahead of the owner's other output. Consecutive acceptances of publications can share one frame
+//! if the peer supports that. [`Connections`] holds all connections of one owner, with their
+//! deadlines.
 //!
 //! A bad frame or a timeout is returned to the owner as a `LinkError`, and the owner stops the
 //! connection with an `Ending`. The connection then queues its last frame, if the peer is to get

@@ -1,4 +1,5 @@
-//! The one rule by which a node's timeouts grow.
+//! Lengthens a node's timeouts for a station (server) after they have expired, so that it can
+//! connect over a very slow network.
 //!
 //! A timeout that is too short for a network ends every attempt, so the node would never get
 //! through. Each time that a timeout ends an attempt, it therefore triples for that station, up to

@@ -1,8 +1,10 @@
-//! The data that the two handshake proofs sign, including the channel binding (WIRE.md section 8).
+//! Builds, signs and verifies the two proofs by which the ends of a connection authenticate each
+//! other in the handshake (WIRE.md section 8).
 //!
 //! The dialler signs the `connect` proof, and the answering station signs the `hello` proof. Both
-//! cover the binding, both nonces and the hashes of the earlier frames. A proof is therefore
-//! useless on another connection, and fails if any of those frames was changed in transit.
+//! cover the channel binding, which identifies the transport's session, both nonces and the hashes
+//! of the earlier frames. A proof is therefore useless on another connection, and fails if any of
+//! those frames was changed in transit.
 
 use sha2::{Digest, Sha384};
 

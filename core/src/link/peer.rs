@@ -1,4 +1,8 @@
-//! The settings of a link and the identity of its peer.
+//! The inputs and results of the handshake on a link (an authenticated connection).
+//!
+//! A caller supplies its `LinkSettings`, and the `Binding` that ties the handshake to its
+//! transport. It gets a `HandshakeStep` for each frame, and learns the other side's proven identity
+//! and capabilities as a `Peer`.
 
 use crate::crypto::{Profile, PublicKey};
 use crate::wire::Role;

@@ -1,7 +1,11 @@
 //! A lower bound on the time at which the peer sent the data that arrives now.
 //!
-//! Such data was sent after the last answered probe. A round trip gives no later bound, because the
-//! delay can rise at any time without notice. The bound is therefore up to one probe interval old.
+//! A subscriber needs it to date a station's reports, so that a delay in transit cannot make a gap
+//! seem to start later than it did.
+//!
+//! Arriving data was sent after the last answered probe (ping). A round trip gives no later bound,
+//! because the delay can rise at any time without notice. The bound is therefore up to one probe
+//! interval old.
 
 use crate::base::time::Now;
 

@@ -1,17 +1,19 @@
-//! Hands out the keys of an organisation's sealed groups.
+//! The key service of an organisation: hands out the keys of its sealed (encrypted) groups of
+//! topics, to the nodes that are entitled to them.
 //!
 //! The distributor runs inside a [`Client`](crate::Client), so every driver can host one. See
-//! [`Client::start_distributor`](crate::Client::start_distributor). It checks a member's grant and
-//! looks up its membership on every pull. Any failure refuses the pull. For the holder of a
-//! [pass](crate::pass), it checks the inviter.
+//! [`Client::start_distributor`](crate::Client::start_distributor). It checks a member's grant (its
+//! signed entitlement) and looks up its membership on every pull (request for keys). Any failure
+//! refuses the pull. For the holder of a [pass](crate::pass), a short-lived permission to read, it
+//! checks the member that signed the pass.
 //!
 //! It draws each key at random, unless it has a [`DistributorSecret`] to derive the keys from.
 //!
-//! A *pull* is a member's call for keys, and takes two steps. The distributor first checks the
-//! grant, which needs no lookup. Its client then looks up the membership, and the distributor
-//! selects the keys. If the driver stores the keys, an answer waits until its random keys are
-//! stored, so that a restart loses no key that has sealed a fact. A refused member gets the reason,
-//! and [`DistributorStatus`] counts the pulls by their outcome.
+//! A pull takes two steps. The distributor first checks the grant, which needs no lookup. Its
+//! client then looks up the membership, and the distributor selects the keys. If the driver stores
+//! the keys, an answer waits until its random keys are stored, so that a restart loses no key that
+//! has sealed a publication. A refused member gets the reason, and [`DistributorStatus`] counts the
+//! pulls by their outcome.
 
 mod authority;
 mod config;

@@ -1,4 +1,8 @@
-//! Errors for refused calls, API misuse and invalid settings.
+//! The errors that the core's methods return: refused requests, API misuse and invalid settings.
+//!
+//! They are separate types because the caller handles them differently. A `Refusal` changes
+//! nothing, and some are transient, so `Refused` hands the argument back for a retry. `Misuse` and
+//! `ConfigError` point to a mistake in the program or in its settings.
 
 use core::fmt;
 

@@ -1,4 +1,5 @@
-//! A short-lived vector that may take megabytes, such as the position of a fleet.
+//! A short-lived vector that returns its memory to the operating system, for data that may take
+//! megabytes, such as a subscriber's saved progress through many publishers.
 //!
 //! glibc maps each large block separately, so that it grows in place and returns to the system when
 //! it is freed. But once such a block has been freed, glibc serves every smaller one from the heap

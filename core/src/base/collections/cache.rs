@@ -1,5 +1,8 @@
 //! A hash table with stable slot numbers and second-chance eviction.
 //!
+//! The core builds its bounded caches on it, such as those of derived keys and of decisions about
+//! publishers.
+//!
 //! The hash chains are stored in the slots. A cache therefore works on a single array from the
 //! caller, without an allocator. Heap storage is rehashed whenever it is resized.
 

@@ -1,5 +1,8 @@
 //! An index from hashes to slot numbers. The owner stores and compares the keys.
 //!
+//! It serves tables that are searched for every incoming publication, such as the duplicate table,
+//! so a lookup must touch little memory and a resize must not stall the caller.
+//!
 //! A bucket is one cache line with 15 cells. Each cell holds a slot number and a tag of 8 hash
 //! bits, so most misses read only that line. A bucket counts the entries that overflowed into later
 //! ones, so removal needs no tombstones.

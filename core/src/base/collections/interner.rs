@@ -1,5 +1,5 @@
-//! Gives each sequence (publisher, topic and epoch) a 32-bit tag, so that the entries of the
-//! duplicate table need not store the whole name.
+//! Gives each sequence a 32-bit tag, so that the entries of the duplicate table need not store its
+//! whole name. A sequence is what one publisher sends on one topic in one epoch (run).
 //!
 //! A tag consists of a slot number and the slot's generation, so an old tag never resolves to
 //! another sequence. A slot in its last generation is not reused until all its tags have expired.

@@ -1,7 +1,8 @@
 //! A ring buffer with absolute positions, limited by an exact item count and by bytes.
 //!
-//! The position of an item is the number of items pushed before it. Each reader keeps the position
-//! of its next item, so the ring needs no state per reader.
+//! It holds recent items for readers that advance at different speeds, and evicts the oldest when
+//! it is full. The position of an item is the number of items pushed before it. Each reader keeps
+//! the position of its next item, so the ring needs no state per reader.
 
 use crate::collections::growth::Growth;
 pub use crate::compat::deprecated::ring::*;

@@ -1,8 +1,8 @@
 //! Saves memory for many similar byte strings, by storing only how each differs from a template.
 //!
-//! The first string of each length becomes the template for that length. This suits the records of
-//! one issuer, which have the same field names, realm and signer at the same offsets. A string that
-//! resembles no other grows by an eighth.
+//! The first string of each length becomes the template for that length. This suits the signed
+//! membership records of one issuer, which have the same field names, realm and signer at the same
+//! offsets. A string that resembles no other grows by an eighth.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

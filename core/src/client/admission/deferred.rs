@@ -1,10 +1,12 @@
-//! Stores the verified facts that wait for a verdict on their publisher.
+//! Stores verified messages (*facts*) while the client looks up whether their publisher is
+//! accepted, so that they can be delivered after the verdict.
 //!
-//! A fact is stored once, but its readers may have different sources and so wait for different
-//! lookups. It therefore has one `Waiter` in the queue of each lookup or hold. A queue is released
-//! in arrival order. The coordinator then calls `get` and `finish` for each waiter, and the last
-//! `finish` frees the fact. A fact enters its lane, which orders its publisher's facts, only at its
-//! release. If the lane has skipped its number by then, it is delivered late.
+//! A fact is stored once, but its readers (subscriptions) may accept different publishers and so
+//! wait for different lookups. It therefore has one `Waiter` in the queue of each lookup or *hold*,
+//! which is a wait across several lookups. A queue is released in arrival order. The coordinator
+//! then calls `get` and `finish` for each waiter, and the last `finish` frees the fact. A fact
+//! enters its lane, which orders its publisher's facts, only at its release. If the lane has
+//! skipped its number by then, it is delivered late.
 //!
 //! The facts take at most `max_bytes`. The coordinator checks `has_room` first, and reports a fact
 //! without room as dropped with `BytesFull`. A fact that expires while it waits is released early,

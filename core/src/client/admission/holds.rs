@@ -1,9 +1,10 @@
-//! Tracks the publishers whose facts a reader keeps across several membership lookups.
+//! Tracks the publishers whose facts (messages) a reader keeps across several membership lookups,
+//! so that a failed lookup causes no loss.
 //!
-//! A reader that withholds credit limits what its stations send, so it need not drop facts when a
-//! lookup fails or cannot start. It opens a *hold* for the publisher instead. A hold always waits
-//! either for a running lookup or for the time of its retry. It only counts its facts, which
-//! `deferred` stores, and it closes when the last one leaves.
+//! A reader that withholds credit (uses flow control) limits what its stations send, so it need not
+//! drop facts when a lookup fails or cannot start. It opens a *hold* for the publisher instead. A
+//! hold always waits either for a running lookup or for the time of its retry. It only counts its
+//! facts, which `deferred` stores, and it closes when the last one leaves.
 //!
 //! A *stranger* is a publisher that the reader has never admitted. Strangers must not use up the
 //! credit, so this part keeps the total load of their holds for each reader. It enforces no limit

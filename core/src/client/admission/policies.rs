@@ -2,9 +2,9 @@
 //! lookups.
 //!
 //! `Admission` consults a subscription's `Policy` for each incoming publication. A subscription
-//! that accepts every publisher has none. Subscriptions with the same realm and source have the
-//! same `SourceId`, and so share their cached verdicts. A realm's rate limit exists for as long as
-//! one of its subscriptions needs lookups.
+//! that accepts every publisher has none. Subscriptions with the same realm (topic namespace) and
+//! source (rule for publishers) have the same `SourceId`, and so share their cached verdicts on
+//! publishers. A realm's rate limit exists for as long as one of its subscriptions needs lookups.
 //!
 //! A subscription from `read` gets one `SourceRefused` notice for each publisher that a lookup
 //! refuses, and one `LastRefused` for each refused last value. After `MAX_NAMED` of a kind, further

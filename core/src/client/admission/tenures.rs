@@ -1,4 +1,5 @@
-//! Caches when each admitted publisher was a member, for subscriptions with the source `invited`.
+//! Caches when each accepted publisher was a member, so that a subscription with the source
+//! `invited` can refuse facts (messages) that are dated outside that time.
 //!
 //! A *term* records when a node was a member. A cached verdict says only that a publisher has one,
 //! but each fact's date must also lie within it, so `Admission` keeps the term here as a `Tenure`.

@@ -1,4 +1,5 @@
-//! Outgoing calls: fetching the target's key, sealing the request and awaiting the reply.
+//! The requesting side of a call (request and reply): fetches the other node's key, seals
+//! (encrypts) the request and awaits the reply.
 //!
 //! A request is encrypted to a short-lived key of the node that it calls, the *target*. Unless that
 //! key is cached, a call begins with a request for it. A target that no longer has the key answers
@@ -8,7 +9,8 @@
 //!
 //! A call fails when every copy of a message has failed, and with `TimedOut` at its deadline. It
 //! fails with `BadReply` if the target's key or reply is unusable, or after `MAX_ATTEMPTS`
-//! messages. The client also uses calls itself, to *pull* group keys from a distributor.
+//! messages. The client also uses calls itself, to *pull* (fetch) encryption keys from a
+//! distributor, which is a key service.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

@@ -1,15 +1,17 @@
-//! The subscriptions through which call messages reach this node.
+//! The subscriptions through which the requests and replies of calls reach this node.
 //!
 //! In each realm, a node has one *mailbox* for requests while it serves a procedure, and one for
 //! answers while it makes calls. The coordinator calls `sync` after each change, which keeps every
 //! open mailbox subscribed on every link that carries calls.
 //!
-//! A serving node reads its requests with credit, so that a crowd of callers waits at the station.
-//! In the socket, their requests would delay the answers to the node's own lookups and replies.
+//! A serving node reads its requests with credit (flow control), so that a crowd of callers waits
+//! at the station. In the socket, their requests would delay the answers to the node's own lookups
+//! and replies.
 //!
 //! If a station refuses a mailbox, `status` returns that refusal to the calls and services that
 //! need it. The subscription is requested again after `RETRY_AFTER`, or at once if the node has
-//! shown a new pass. Opening more than `MAX_MAILBOXES` fails with `Busy`.
+//! shown a new pass (a short-lived permission to read). Opening more than `MAX_MAILBOXES` fails
+//! with `Busy`.
 
 use alloc::string::String;
 use core::task::Poll;

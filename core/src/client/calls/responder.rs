@@ -1,4 +1,5 @@
-//! Incoming calls: the served procedures, and the requests that await a reply.
+//! The serving side of a call (request and reply): holds the procedures that this node serves, and
+//! the requests that await the application's reply.
 //!
 //! The responder verifies each new message. If the caller asks for its key, or has used one that is
 //! gone, it answers with the current key at once. It decrypts any other request, and queues it for

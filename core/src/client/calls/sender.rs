@@ -1,4 +1,5 @@
-//! Sends each call message to every station, and retries while a station's queue is full.
+//! Sends each request and reply of a call to every station (server), and retries while a station's
+//! queue is full.
 //!
 //! A node does not know which station reaches the other end of a call, so each link gets its own
 //! signed copy. At most `WINDOW` copies are unanswered on a link, and the others wait here. If a

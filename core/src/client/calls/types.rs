@@ -1,4 +1,7 @@
-//! The values that pass between the parts that handle calls.
+//! The limits and types that the modules for calls (requests and replies) share.
+//!
+//! The caller and the responder both hand their messages to the sender as an `Envelope`.
+//! `FrameSink` lets these modules send frames without depending on the client's links.
 
 use alloc::string::String;
 

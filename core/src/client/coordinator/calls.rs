@@ -2,8 +2,9 @@
 //!
 //! A *call* is an encrypted request to one node, and a *service* answers the calls of one
 //! procedure. Their state is in `client/calls`, whose parts only queue their work. `update_calls`
-//! sends what they have queued, announces results and sets the timer. The client's own key pulls
-//! and its hosted distributor use calls too, and those are not announced to the driver.
+//! sends what they have queued, announces results and sets the timer. The client also uses calls to
+//! fetch group encryption keys and, if it hosts a distributor, to serve them. Those calls are not
+//! announced to the driver.
 
 use alloc::vec::Vec;
 use core::task::Poll;

@@ -1,11 +1,13 @@
-//! Turns the room of the readers into credit at the stations (WIRE.md section 9.10).
+//! Flow control: turns the free room of the readers (local subscriptions) into credit at the
+//! stations, so that a slow reader's backlog stays there (WIRE.md section 9.10).
 //!
 //! Credit is the number of events and bytes that a station may still send for a subscription. This
 //! file computes a reader's room from what all parts hold for it, and `upstream/pacing.rs` decides
 //! when to grant that room. Credit is renewed after input, as readers take items, and on a timer.
 //!
-//! A publication uses credit while it waits for its signature, a verdict, a key or the reader. A
-//! copy, or a fact behind a missing number, takes no room and so returns its credit at once.
+//! A publication uses credit while it waits for its signature check, a verdict on its publisher, a
+//! key or the reader. A copy, or a publication behind a missing sequence number, takes no room and
+//! so returns its credit at once.
 
 use super::Client;
 use crate::SubscriptionId;

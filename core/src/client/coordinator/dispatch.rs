@@ -1,4 +1,5 @@
-//! Routes frames and timers to the parts of a client, and passes their results on.
+//! Routes incoming frames and due timers to the parts of a client, and passes their results on. The
+//! parts, such as links, publishing and subscriptions, do not know each other.
 //!
 //! Input enters at `read_frames`, and timers at `fire`. `handle_handshake` and `stop_link` inform
 //! the parts when a link begins and ends. A `LinkError` from a frame ends its link, whereas an

@@ -1,9 +1,11 @@
-//! Connects a hosted distributor to the calls and the records of its client.
+//! Runs a *distributor*, the service that gives members their group's encryption keys, inside a
+//! client. The distributor cannot reach the network itself, so the client receives the members'
+//! calls and makes the lookups for it.
 //!
-//! A distributor gives group keys to members. Its rules are in `crate::distributor`, and this file
-//! carries out its two jobs. When a member calls to *pull* keys, the distributor checks the
-//! request, the client looks up the caller's membership, and the reply has the keys or a refusal.
-//! In a *renewal*, the client looks up its own delegation and stores the advertisement by which
+//! The distributor's rules are in `crate::distributor`, and this file carries out its two jobs.
+//! When a member calls to *pull* (fetch) keys, the distributor checks the request, the client looks
+//! up the caller's membership, and the reply has the keys or a refusal. In a *renewal*, the client
+//! looks up its own delegation (its right to serve keys) and stores the advertisement by which
 //! members find it. `distributor_status` shows why a renewal has failed.
 
 use alloc::boxed::Box;

@@ -1,8 +1,8 @@
-//! Lends the local subscriptions the services of the other parts for the length of one call.
+//! Implements `Host`, through which the local subscriptions use the other parts of the client.
 //!
-//! A subscription needs group keys to decrypt facts, and the stations' positions to commit, but a
-//! part may not name its siblings. It uses the trait `Host` instead. `Client::with_subscriptions`
-//! builds a `ClientHost` from borrowed parts for each call.
+//! A subscription needs group keys to decrypt publications, and the stations' offsets to save its
+//! progress, but a part may not name its siblings. It uses the trait `Host` instead.
+//! `Client::with_subscriptions` builds a `ClientHost` from borrowed parts for each call.
 
 use alloc::vec::Vec;
 use core::ops::Range;

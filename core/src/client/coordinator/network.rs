@@ -1,6 +1,10 @@
-//! The methods for a driver whose network, clock or membership can change while it runs.
+//! The methods by which a driver (the code that does a client's I/O) reacts when its network, clock
+//! or membership changes.
 //!
-//! They serve the drivers of this project, and are not part of the public interface.
+//! The client cannot see such a change itself. The driver can therefore make it probe (ping) or
+//! replace its links, read the stations' clocks, and track the progress and timeouts of each dial.
+//!
+//! These methods serve the drivers of this project, and are not part of the public interface.
 
 use super::Client;
 use crate::code::{CloseReason, DiagnosticCode};

@@ -1,4 +1,4 @@
-//! Shows the node's pass to its stations.
+//! Sends the node's pass to its stations (servers), so that they let it subscribe.
 //!
 //! A pass is a short-lived permission to read, for a node that is not a member. It reaches the
 //! client at the start of the token in `join_group`. The client keeps the latest pass, and sends it

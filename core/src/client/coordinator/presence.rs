@@ -1,5 +1,8 @@
-//! Opens views of presence, and connects them to the client's links. Their rules are in
-//! `crate::presence`.
+//! The client's methods for presence, by which an application watches which members of a realm are
+//! connected.
+//!
+//! Each such watch is a *view*, whose rules are in `crate::presence`. This file opens and closes
+//! the views, sends their requests to the stations, and passes the answers back.
 
 use alloc::vec::Vec;
 

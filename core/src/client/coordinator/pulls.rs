@@ -1,8 +1,9 @@
-//! Connects a member's key pulls to the calls and the records of its client.
+//! Carries out the lookups and calls by which a member fetches its group's encryption keys.
 //!
-//! A *pull* fetches a group's keys from a distributor, and each of its calls is an *attempt*.
-//! `groups/pulls.rs` makes the decisions and returns them as `Task`s. This file starts the lookups
-//! and calls that they ask for, and passes the results of the calls back.
+//! A *pull* fetches those keys from a distributor (a key service), and each of its calls is an
+//! *attempt*. `groups/pulls.rs` makes the decisions and returns them as `Task`s. This file starts
+//! the lookups and calls that they ask for, and passes the results of the calls back. It also has
+//! `old_key`, which fetches the key of an exported publication so that the export can be checked.
 
 use super::Client;
 use super::purpose::Waiter;

@@ -1,7 +1,9 @@
 //! Tags that route the result of a record request back to the part that made it.
 //!
-//! The coordinator gives `Records` a `Purpose` with each of its own lookups and submissions, and
-//! `flush_records` gets it back with the result. The application's requests have none.
+//! Records are signed statements about membership, which several parts of a client look up or store
+//! at the stations. The coordinator gives `Records` a `Purpose` with each of its own lookups and
+//! submissions, and `flush_records` gets it back with the result. The application's requests have
+//! none.
 
 use alloc::boxed::Box;
 

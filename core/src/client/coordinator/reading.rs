@@ -1,4 +1,9 @@
-//! The client's share of the drivers' `read`, `submit` and `flush`.
+//! The `Client` methods on which a driver (the code that does the I/O) builds its `read`, `submit`
+//! and `flush`.
+//!
+//! They save a reader's progress, tell whether its subscription is drained or refused, and report
+//! the failures of submitted publications. Others adjust a publisher's numbering, so that it does
+//! not reuse the numbers of an earlier run.
 //!
 //! The hidden methods serve the drivers of this project. They are not part of the public interface.
 

@@ -1,16 +1,18 @@
-//! The path of an incoming publication, from top to bottom:
+//! Takes each incoming publication through its checks and into the queues of the subscriptions that
+//! want it. The file follows that path from top to bottom:
 //!
 //! ```text
 //! match ─► seen before? ─► verify ─► sources ─► remember ─► order ─► stream
 //! ```
 //!
-//! A publication can wait at two points: for the driver to verify its signature, and for a verdict
-//! on its publisher. Until it is verified, it starts no lookup and changes no lane.
+//! The step `sources` asks whether a subscription accepts the publisher. A publication can wait at
+//! two points: for the driver to verify its signature, and for a verdict on its publisher. Until it
+//! is verified, it starts no lookup and changes no lane.
 //!
 //! Each step narrows `readers`, the local subscriptions that may still get the publication. A
-//! *lane* orders one publisher's facts on one topic for one reader. A copy, a forgery or a
-//! malformed publication is only counted. If the client drops a publication because of its date, a
-//! limit or a timeout, the readers that lack it get a notice.
+//! *lane* orders one publisher's verified publications on one topic for one reader. A copy, a
+//! forgery or a malformed publication is only counted. If the client drops a publication because of
+//! its date, a limit or a timeout, the readers that lack it get a notice.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,4 +1,5 @@
-//! The client's methods for records, and the built-in resolver for sources.
+//! The client's methods for finding and storing membership records, and its own use of them to
+//! decide which publishers a subscription accepts.
 //!
 //! Records are signed statements about membership, which stations store. `client/records.rs` tracks
 //! the requests for them, and `flush_records` sends its frames and routes its results. If the

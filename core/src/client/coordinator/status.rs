@@ -1,4 +1,5 @@
-//! The methods that show a client's state without changing it.
+//! The read-only methods of `Client`, with which an application monitors its links, subscriptions,
+//! encryption groups, counters and memory use.
 
 use super::Client;
 use crate::api::limits::MemoryReport;

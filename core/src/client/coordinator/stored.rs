@@ -1,8 +1,8 @@
-//! The client's share of the [outbox](crate::outbox).
+//! The `Client` methods through which an [outbox](crate::outbox) sends its messages.
 //!
-//! An outbox keeps numbered facts on disk until a station accepts them. Its sender stands beside
-//! the client, and calls these methods to seal, sign and send the stored facts and to collect their
-//! outcomes.
+//! An outbox keeps numbered messages (*facts*) on disk until a station accepts them. Its sender is
+//! not part of the client, which has the keys and the links. It therefore calls these methods to
+//! seal (encrypt), sign and send the stored facts and to collect their outcomes.
 
 use alloc::vec::Vec;
 use core::task::Waker;

@@ -1,7 +1,8 @@
-//! Sizes the subscriptions whose facts can wait for an answer from a station.
+//! Enlarges the buffers of a subscription whose messages may have to wait for a membership lookup
+//! or a decryption key, so that their release does not overflow its queue.
 //!
-//! A verdict or a pulled key arrives behind the events that the station has already sent. The link
-//! cannot pause meanwhile, so a whole burst waits and is then released at once.
+//! The lookup's result or the key arrives behind the messages that the station has already sent.
+//! The link cannot pause meanwhile, so a whole burst waits and is then released at once.
 
 use super::Client;
 use crate::Subscribe;

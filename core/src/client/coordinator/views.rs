@@ -1,8 +1,9 @@
-//! Opens views, and lends them the client's links, subscriptions and groups.
+//! The client's methods for *views*, which give an application the current value of each topic that
+//! matches a filter.
 //!
-//! A view keeps the newest fact of each topic, and its rules are in `crate::latest`. It reads
-//! through subscriptions that the driver does not see, and which it starts, drains and stops
-//! through the trait `Surroundings`.
+//! The rules of a view are in `crate::latest`, and this file lends it the client's links,
+//! subscriptions and encryption keys. A view reads through subscriptions that the driver does not
+//! see, and which it starts, drains and stops through the trait `Surroundings`.
 
 use alloc::string::String;
 use alloc::vec::Vec;

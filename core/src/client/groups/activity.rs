@@ -1,10 +1,11 @@
-//! Records how an application publishes to a group, so that an idle member can avoid traffic.
+//! Records how an application publishes to a group of encrypted topics, so that an idle member can
+//! stop refreshing the group's keys and save that traffic.
 //!
 //! A publishing call that cannot wait needs a current key at any moment, so the member must check
-//! its distributor and refresh its keys on timers. A call that can wait does both on demand, so the
-//! member may be *quiet* in between. One non-blocking call ends that for as long as the group is
-//! joined, and a member whose kind of calls is unknown is not quiet either. `joined/upkeep.rs`
-//! makes those decisions from this record.
+//! its distributor (the key service) and refresh its keys on timers. A call that can wait does both
+//! on demand, so the member may be *quiet* in between. One non-blocking call ends that for as long
+//! as the group is joined, and a member whose kind of calls is unknown is not quiet either.
+//! `joined/upkeep.rs` makes those decisions from this record.
 
 use crate::{Duration, Instant};
 

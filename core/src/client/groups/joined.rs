@@ -1,15 +1,17 @@
-//! One joined group: its keys, and the readers that wait for them.
+//! The state of one joined group, a set of topics that share encryption keys: those keys, and the
+//! readers that wait for them.
 //!
 //! The keyring holds the rotating keys and decides when to request one. `JoinedGroup` adds what a
-//! client needs around it: `pulls` fetches keys from distributors, `archive` keeps *ranges* of old
-//! keys for history, and `upkeep` decides when to check for new keys and when to *rest*, which
-//! means to stop refreshing them.
+//! client needs around it: `pulls` fetches keys from distributors (key services), `archive` keeps
+//! *ranges* of old keys for history, and `upkeep` decides when to check for new keys and when to
+//! *rest*, which means to stop refreshing them.
 //!
-//! If a fact's key is on its way, its lane (the reader's queue for that publisher and topic) is
-//! noted in `waiting`. `update` returns all those lanes after a success or a failure, so that each
-//! tries again and gets the key or an `UnopenedReason`. A publication does not wait here. It is
-//! refused with `GroupPending` while a key or a check is outstanding, and with the keyring's reason
-//! after a failure. `poll_report` supplies the `Action::Keys` after which the driver can retry.
+//! If an incoming publication's key is on its way, its lane (the reader's queue for that publisher
+//! and topic) is noted in `waiting`. `update` returns all those lanes after a success or a failure,
+//! so that each tries again and gets the key or an `UnopenedReason`. An outgoing publication does
+//! not wait here. It is refused with `GroupPending` while a key or a check is outstanding, and with
+//! the keyring's reason after a failure. `poll_report` supplies the `Action::Keys` after which the
+//! driver can retry.
 
 mod upkeep;
 

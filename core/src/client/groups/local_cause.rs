@@ -1,9 +1,10 @@
-//! Tells a member's own trouble from that of its distributor.
+//! Decides whether a failure to fetch encryption keys lies with this node, and not with its
+//! distributor (the key service).
 //!
-//! A pull fails as `NoDistributor` whenever it gets no usable answer. That also happens if the node
-//! has no link, or if its clock is so far off that stations refuse its calls and it finds no valid
-//! record. The calls that wait, the readers and the outbox name such a cause instead, so that
-//! nobody searches for a fault in a distributor that works.
+//! A pull (a request for keys) fails as `NoDistributor` whenever it gets no usable answer. That
+//! also happens if the node has no link, or if its clock is so far off that stations refuse its
+//! calls and it finds no valid record. The calls that wait, the readers and the outbox name such a
+//! cause instead, so that nobody searches for a fault in a distributor that works.
 
 use super::joined::Conditions;
 use crate::Refusal;

@@ -1,4 +1,5 @@
-//! Times the requests to a failing distributor while a fact or a publication waits for it.
+//! Schedules the retries of key requests to a failing distributor (key service), while an incoming
+//! message (a *fact*) or an outgoing publication waits for its key.
 //!
 //! The keyring's own backoff grows too long for a waiting reader or publisher. Each time one of
 //! them meets a temporary failure, it asks for a retry. At most one is scheduled, with a jittered

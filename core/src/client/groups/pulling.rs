@@ -1,4 +1,5 @@
-//! The methods of `Groups` for the groups whose keys the client fetches itself.
+//! The methods of `Groups` by which a client fetches encryption keys from a distributor (a key
+//! service) itself, instead of asking its driver for them.
 //!
 //! Such a fetch is a *pull*, and each group's `Pulls` decides its steps. The coordinator takes them
 //! from `poll_task`, builds their lookups and calls with `query` and `call`, and passes the result

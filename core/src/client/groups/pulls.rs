@@ -1,10 +1,12 @@
-//! Fetches a group's keys from its distributors (WIRE.md section 13.4).
+//! Fetches the encryption keys of a group of topics from its distributors, the nodes that serve
+//! those keys, and fails over between them (WIRE.md section 13.4).
 //!
-//! A *pull* serves one request of the keyring. It searches for the distributors unless it remembers
-//! them, and calls them in turn. Each call is an *attempt*, and the called node is its *target*.
-//! During the call, the member *confirms* by a lookup that the target is still a distributor, and
-//! it uses no reply before that. A distributor that the application has pinned needs neither
-//! lookup. The coordinator takes the lookups and calls from `poll_task`.
+//! A *pull* serves one request of the keyring, which holds the member's keys. It searches for the
+//! distributors unless it remembers them, and calls them in turn. Each call is an *attempt*, and
+//! the called node is its *target*. During the call, the member *confirms* by a lookup that the
+//! target is still a distributor, and it uses no reply before that. A distributor that the
+//! application has pinned needs neither lookup. The coordinator takes the lookups and calls from
+//! `poll_task`.
 //!
 //! A pull moves on from a target that is unreachable, or silent for `FAIL_OVER_AFTER`. It fails
 //! with `NoDistributor` when no target is left or a step times out, and the keyring gets that

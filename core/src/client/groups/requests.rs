@@ -1,4 +1,5 @@
-//! The requests for keys that the driver has yet to answer, by the id that its answer names.
+//! Tracks the requests for encryption keys that the client has passed to its driver (the code that
+//! does its I/O), so that each answer reaches the group that asked.
 //!
 //! `Groups` adds one for each `Action::Ask` about a group whose keys the driver supplies. It
 //! removes the request at its answer or its deadline, or when the client leaves the group. A later

@@ -1,9 +1,10 @@
-//! The latest facts that were refused for lack of a seal.
+//! Remembers the latest incoming publications that were refused for lack of a seal (encryption).
 //!
-//! If a group requires encryption, the client discards its unsealed facts without a notice. It
-//! lists their numbers in `ClientStatus::refused_in_clear`, so that an application can tell these
-//! refusals from losses. Consecutive numbers share a span, and the oldest span is forgotten when
-//! there are more than `CLEAR_SPANS`. Anycasts are not listed.
+//! If a group of topics requires encryption, the client discards its unsealed publications without
+//! a notice. It lists their sequence numbers in `ClientStatus::refused_in_clear`, so that an
+//! application can tell these refusals from losses. Consecutive numbers share a span, and the
+//! oldest span is forgotten when there are more than `CLEAR_SPANS`. Anycasts, which go to a single
+//! subscriber, are not listed.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

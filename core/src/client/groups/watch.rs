@@ -1,8 +1,9 @@
-//! Times the checks by which a publisher notices a rekey, or a restart that has lost the keys.
+//! Times the checks by which a publisher notices that its distributor (key service) has replaced
+//! the group's encryption keys, or has lost them in a restart.
 //!
 //! Either changes the version of the distributor's advertisement. A check looks up that record at
-//! the stations, which costs the distributor nothing, and pulls the current key after a change.
-//! A member checks on a timer, or only when it seals (see `activity`).
+//! the stations, which costs the distributor nothing, and fetches the current key after a change. A
+//! member checks on a timer, or only when it encrypts (see `activity`).
 //!
 //! A check counts for `CHECK_EVERY`. If the last one is older and publications can wait, they are
 //! held back during the next check, so that they do not use a replaced key. That wait ends after

@@ -1,8 +1,9 @@
-//! Judges whether the station of one link still answers its requests.
+//! Judges whether the station (server) on one connection still answers requests, so that the client
+//! can end a dead link and dial again.
 //!
 //! Two timers can end a link. The `PublishWindow` times the oldest publication, and the `Watch`
 //! times the silence after any request. This module runs the one that is due, with what the
-//! connection knows about its traffic and its probes.
+//! connection knows about its traffic and its probes (pings).
 
 use super::ClientLink;
 use super::watch::Verdict;

@@ -1,4 +1,4 @@
-//! Notices a dead link soon after a request, on a link that probes rarely.
+//! Notices a dead link soon after a request, on a link that sends keepalive probes (pings) rarely.
 //!
 //! A NAT can forget an idle connection without telling either side. Some requests, such as a call
 //! for keys, end no link when they time out, so the node would repeat them on the dead link until

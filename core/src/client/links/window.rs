@@ -1,8 +1,9 @@
 //! The unanswered publications of one link, and the deadline for the oldest.
 //!
-//! The window maps a station's answers to tickets, and detects a station that keeps its link alive
-//! but does not answer publications. A station handles publications in order, so each is timed from
-//! when it becomes the oldest, and a long backlog alone causes no timeout.
+//! The window maps a station's answers to tickets (the publications' handles), and detects a
+//! station that keeps its link alive but does not answer publications. A station handles
+//! publications in order, so each is timed from when it becomes the oldest, and a long backlog
+//! alone causes no timeout.
 //!
 //! After `OVERDUE_AFTER`, the client prefers other links. After the link's timeout, it must end,
 //! unless it is slow but advancing, or the station may be waiting for a subscriber. The rate

@@ -1,4 +1,5 @@
-//! Chooses the stations to which a resending client sends its publications, by ranking its links.
+//! Chooses the stations (servers) to which a client that resends unanswered publications sends
+//! them. It ranks the links, so that the client fails over to a healthy one.
 //!
 //! The first `replication_factor` links are the *carriers*. Each carrier gets every publication
 //! that still lacks a final answer, oldest first. A link keeps its place until it fails, because a

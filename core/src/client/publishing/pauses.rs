@@ -1,9 +1,9 @@
 //! Makes a resending client wait before it retries a link that has refused a publication.
 //!
-//! After a transient refusal, such as `draining`, that sequence is paused on that link. Other
-//! sequences and other links continue. All pauses share one timer of `RETRY_AFTER`. A pause
-//! outlasts the timer while the link still owes answers in the sequence, so that the retry starts
-//! with the oldest publication.
+//! After a transient refusal, such as `draining`, that sequence (the client's numbered publications
+//! on one topic) is paused on that link. Other sequences and other links continue. All pauses share
+//! one timer of `RETRY_AFTER`. A pause outlasts the timer while the link still owes answers in the
+//! sequence, so that the retry starts with the oldest publication.
 //!
 //! The link also ranks behind the others until it accepts a publication or ends. Nothing here gives
 //! up: a publication that is refused again and again settles at its own deadline.

@@ -1,8 +1,9 @@
 //! A publisher handle and its announcements (WIRE.md section 7.1).
 //!
 //! The application can make several publications under one handle, to cancel them together or to
-//! let subscribers see when the set starts and completes. This type counts the unsettled ones and
-//! builds the two *announcements*, which `Publishing` sends as publications on fixed topics.
+//! let subscribers see when the set starts and completes. This type counts the unsettled ones,
+//! which have no outcome yet, and builds the two *announcements*, which `Publishing` sends as
+//! publications on fixed topics.
 //!
 //! The completion is announced only after a start, once the handle has ended and its publications
 //! have settled, or when it is cancelled. If any publication has failed, it gives the first reason.

@@ -1,9 +1,11 @@
-//! Finds links for the publications that have lost one, were refused by one, or never had one.
+//! Finds another link (a connection to a station) for each outgoing publication that has lost its
+//! link, was refused on it, or never had one, so that it still gets through.
 //!
 //! They wait in `needs_link`, and `reassign` runs whenever a link may have gained room. A
-//! publication is *ordered* if the client resends and it is no anycast. It then goes to every
-//! *carrier*, which is one of the `replication_factor` preferred links, so that none of them gets a
-//! newer one first. Any other publication gets one link for each that it has lost.
+//! publication is *ordered* if the client resends and it is no anycast (a publication for a single
+//! subscriber). It then goes to every *carrier*, which is one of the `replication_factor` preferred
+//! links, so that none of them gets a newer one first. Any other publication gets one link for each
+//! that it has lost.
 //!
 //! A publication that must be resent and is on no link is *stranded*, and holds back the rest of
 //! its sequence. It waits until its deadline, or is refused as `TooLarge` if it is too long for

@@ -1,11 +1,13 @@
-//! The path of a request to the links: choose links, number, encode, queue and sign.
+//! Turns an application's publish request into a signed publication on the links to the stations:
+//! chooses the links, then numbers, encodes, queues and signs it.
 //!
 //! `publish` makes its checks before it marks the sequence number as used, so a request that it
 //! refuses leaves no gap for subscribers to report. A publication that fails later keeps its
 //! number. `choose_links` leaves its choice in `loads`, where the later steps read it.
 //!
-//! A *member* of a batch is queued on its links without a signature. `sign_batch` adds that when
-//! the batch is full or a link needs the bytes, so no publication waits for a batch to fill.
+//! A batch is several publications that share one signature. A *member* of a batch is queued on its
+//! links without a signature. `sign_batch` adds that when the batch is full or a link needs the
+//! bytes, so no publication waits for a batch to fill.
 
 use alloc::vec::Vec;
 

@@ -3,8 +3,8 @@
 //! They differ from other publications in two ways. They already have their sequence numbers, and
 //! signing is a separate step, because the outbox stores the signed bytes before they are sent.
 //!
-//! The outbox first has a series of facts signed by `Signing`, which returns the bytes or a refusal
-//! for each. It later passes the bytes to `send_stored`, and collects the results from
+//! The outbox first has a series of messages signed by `Signing`, which returns the bytes or a
+//! refusal for each. It later passes the bytes to `send_stored`, and collects the results from
 //! `StoredOutcomes`, which wakes it. A *row* names a publication by its queue in the outbox and its
 //! index there. If the time for resending one row runs out, all unsettled rows of its queue go back
 //! to the outbox, so that none of them overtakes it.

@@ -1,8 +1,9 @@
 //! Tracks the publications from `submit`, so that `flush` can wait for them and report their
 //! failures.
 //!
-//! Each submission gets a rising number. A flush notes `count` when it begins, and is ready once
-//! all submissions up to that number have settled, so later ones cannot delay it. Failures merge
+//! `submit` does not wait for a station's answer, so the application learns of failures later. Each
+//! submission gets a rising number. A flush notes `count` when it begins, and is ready once all
+//! submissions up to that number have their outcome, so later ones cannot delay it. Failures merge
 //! into one `NotAccepted`. The next flush that is ready takes it, even if it includes failures of
 //! later submissions, and so each failure is returned once.
 

@@ -1,4 +1,5 @@
-//! One publication that waits for its outcome.
+//! The state of one outgoing publication until it is *settled*, which means that its publisher gets
+//! one outcome, however many stations (servers) it was sent to.
 //!
 //! It keeps an `Attempt` for each link that was given the publication, and merges the stations'
 //! answers into the most informative one. From that state, `Publishing` learns whether to find
@@ -6,8 +7,8 @@
 //!
 //! If the client resends, a transient refusal leads to a retry, and any other answer *decides* the
 //! publication, which ends resending. Such a client reports `Unknown` instead of a refusal if an
-//! unanswered attempt may have been delivered. An anycast is not sent again after any refusal, or
-//! if it may have arrived.
+//! unanswered attempt may have been delivered. An anycast, which is for a single subscriber, is not
+//! sent again after any refusal, or if it may have arrived.
 //!
 //! The deadline is extended while a link makes progress or resending lasts. After that, the outcome
 //! is the best answer so far, or `Unknown` without one.

@@ -1,9 +1,11 @@
-//! Follows the records from the realm key to the answer of a query.
+//! Answers a query about membership by following signed records from the realm key, the root of
+//! trust, much as TLS follows a certificate chain.
 //!
-//! The realm key signs memberships, terms and each organisation's *directory*, which names the
-//! organisation's key. That key signs *delegations* to nodes, and a delegated distributor signs its
-//! own *advertisement*. `Chain` keeps no state: it evaluates a query against the records fetched so
-//! far, and returns `Halt::Fetch` if it needs more. `Records` fetches those and asks again.
+//! The realm key signs memberships, terms (periods of membership) and each organisation's
+//! *directory*, which names the organisation's key. That key signs *delegations* to nodes, and a
+//! delegated distributor (key service) signs its own *advertisement*. `Chain` keeps no state: it
+//! evaluates a query against the records fetched so far, and returns `Halt::Fetch` if it needs
+//! more. `Records` fetches those and asks again.
 //!
 //! Stations are not trusted, so `Evidence` takes only records that verify and belong under the
 //! requested key. A tombstone, which revokes a record, is a denial by itself. The mere lack of a

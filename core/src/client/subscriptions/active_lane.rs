@@ -1,9 +1,11 @@
-//! A lane in its full form, and the conversion of its output to stream items.
+//! Wraps a lane (reorder buffer) that is in active use, and converts its output to the items that a
+//! subscriber reads.
 //!
-//! A lane orders the facts of one publisher on one topic. `inbound::lane::Lane` does that for any
-//! type of item, and this wrapper adds what depends on a `Delivery`. It counts the bytes that the
-//! lane holds, exposes the next sealed fact for decryption, and asks `Repeats` whether a reused
-//! number is a copy or a conflict. For a sealed repeat, that answer may have to wait until `poll`.
+//! A lane orders the facts (verified publications) of one publisher on one topic.
+//! `inbound::lane::Lane` does that for any type of item, and this wrapper adds what depends on a
+//! `Delivery`. It counts the bytes that the lane holds, exposes the next sealed (encrypted) fact
+//! for decryption, and asks `Repeats` whether a reused number is a copy or a conflict. For a sealed
+//! repeat, that answer may have to wait until `poll`.
 //!
 //! A full lane returns `Busy`, and the subscriber reports the loss. A fact that could not be
 //! decrypted leaves as an `Unopened` notice in its place. After each change, `Lanes::store` brings

@@ -1,4 +1,5 @@
-//! Accounting for `ClientLimits::held_bytes`.
+//! Counts the bytes of the received publications (*facts*) that a client holds in memory, so that
+//! they stay within `ClientLimits::held_bytes`.
 //!
 //! All subscriptions share this budget. Each publisher may use only a share of it for facts that
 //! have not reached a queue, so that one publisher's gaps or missing keys cannot block the others.

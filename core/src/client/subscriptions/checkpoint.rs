@@ -1,12 +1,13 @@
-//! The station offsets from which a later run resumes.
+//! Decides which offset a subscription may save for each station, so that a later run of the
+//! program resumes there without missing a message (a *fact*).
 //!
 //! A station offset is safe to commit only after the reader has taken everything before it. A
-//! checkpoint pairs the offsets with the end of the queue at a moment when no lane holds a fact. It
-//! becomes usable when the reader passes that end. An older checkpoint only costs a longer replay,
-//! because the lane positions filter out duplicates.
+//! checkpoint pairs the offsets with the end of the queue at a moment when no lane (reorder buffer)
+//! holds a fact. It becomes usable when the reader passes that end. An older checkpoint only costs
+//! a longer replay, because the lane positions filter out duplicates.
 //!
-//! In a large fleet, some fact always waits for a verdict. Offsets are then kept back until the
-//! facts that were waiting at their time have reached the queue.
+//! With many publishers, some fact always waits for a verdict on its publisher. Offsets are then
+//! kept back until the facts that were waiting at their time have reached the queue.
 //!
 //! There is always one usable checkpoint, at first that of the earlier run. At `MAX_CHECKPOINTS`,
 //! every second one is discarded, which loses no fact and needs no notice.

@@ -1,12 +1,15 @@
-//! The position of one subscription: what its reader has finished, and where a later run resumes.
+//! Keeps the *position* of one subscription, which records what its reader has finished, so that a
+//! later run of the program can resume there.
 //!
 //! A position has an offset for each station, from which that station replays, and the progress of
-//! each sequence, by which the later run drops what the replay repeats. The offsets come from
-//! `Checkpoints`. They stand still while `Withheld` has a fact that a later run could deliver.
+//! each sequence (one publisher's numbered messages on a topic), by which the later run drops what
+//! the replay repeats. The offsets come from `Checkpoints`. They stand still while `Withheld` has a
+//! lost message that a later run could deliver.
 //!
 //! For an ordered subscription made with `Subscribe::reading`, the progress comes from `Marks`,
-//! which follow the items that the reader takes. Its `Proofs`, if any, are committed together with
-//! the marks. Any other subscription passes in the progress of its lanes when it commits.
+//! which follow the items that the reader takes. Its `Proofs` of completeness, if any, are
+//! committed together with the marks. Any other subscription passes in the progress of its lanes
+//! (reorder buffers) when it commits.
 //!
 //! A subscription that does not commit records nothing here, and a request for its position fails
 //! with `Misuse::NotCommitting`.

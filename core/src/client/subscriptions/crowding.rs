@@ -1,7 +1,9 @@
-//! What lanes give up when many of them are active.
+//! Bounds the memory of a client's lanes when many of them are active, by making them wait less for
+//! missing messages. A *lane* reorders the messages (*facts*) of one publisher on one topic.
 //!
-//! An active lane takes about eighty times the memory of a compact one, so a fleet's lanes cannot
-//! all be active. Withholding credit would not help, because only further input closes a gap.
+//! An active lane takes about eighty times the memory of a compact one, so the lanes of thousands
+//! of publishers cannot all be active. Flow control would not help, because only further input
+//! closes a gap.
 //!
 //! `Lanes` keeps the counts here, and saves memory in three steps as they grow. First, lanes with
 //! nothing pending shrink at once. Then a new lane starts at its first fact instead of waiting for

@@ -1,4 +1,5 @@
-//! The numbers of verified facts that were refused or dropped while they had no lane.
+//! Remembers the sequence numbers of verified messages (*facts*) that were refused or dropped while
+//! their publisher and topic had no lane (reorder buffer).
 //!
 //! A later lane must not report these numbers as `Skipped`. They get no lane of their own, because
 //! anyone can create keys, and refused publishers would then use up `ClientLimits::lanes`.

@@ -1,4 +1,5 @@
-//! Counts the publications that one subscription has dropped.
+//! Counts the publications that one subscription has dropped, for the `Dropped` notices that tell
+//! its reader of the loss.
 //!
 //! A publication counts once, however many copies are dropped. Its count is withdrawn if another
 //! copy is accepted before the notice is issued.

@@ -1,8 +1,10 @@
-//! Chooses the sequences to forget when a table or a position is full.
+//! Chooses the sequences that a subscriber forgets when a table or its saved position is full. A
+//! sequence is what one publisher sends on one topic in one epoch (run).
 //!
-//! A forgotten sequence costs its reader a `Resynced` if it continues. Superseded epochs therefore
-//! go first, then runs that were brief, and then the quietest. The latest quarter of all sequences
-//! goes last, because stations may still send copies of their facts.
+//! A forgotten sequence costs its reader a `Resynced` notice, which warns of a possible loss, if it
+//! continues. Superseded epochs therefore go first, then runs that were brief, and then the
+//! quietest. The latest quarter of all sequences goes last, because stations may still send copies
+//! of their messages.
 //!
 //! Within each class, a publisher with thousands of sequences loses its own first. One that invents
 //! topics therefore does not push the other members out.

@@ -1,16 +1,16 @@
 //! A short pause of the input, in which a reader can empty a queue that would otherwise overflow.
 //!
-//! Batch-signed facts can fill a queue within one time slice of the scheduler. A reader that does
-//! not empty its queue in time gets no further pause until it has done so.
+//! Batch-signed facts (messages) can fill a queue within one time slice of the scheduler. A reader
+//! that does not empty its queue in time gets no further pause until it has done so.
 //!
-//! The pause serves streams that credit does not protect. While it is `Running`, the client stops
-//! reading the links that feed the subscription. If its timer fires first, it becomes `Used` and
-//! the queue's `OnFull` policy applies, so a stuck reader cannot block the other subscriptions. The
-//! stream makes it `Available` again whenever the reader empties the queue.
+//! The pause serves streams that credit (flow control) does not protect. While it is `Running`, the
+//! client stops reading the links that feed the subscription. If its timer fires first, it becomes
+//! `Used` and the queue's `OnFull` policy applies, so a stuck reader cannot block the other
+//! subscriptions. The stream makes it `Available` again whenever the reader empties the queue.
 //!
-//! The end of a hold can release more facts in one call than the queue takes, so that even the
-//! quickest reader would lose some. The queue is then `Extended` into its reserve for the same
-//! time. The input pauses only if that is not enough.
+//! The end of a wait for a membership lookup (a *hold*) can release more facts in one call than the
+//! queue takes, so that even the quickest reader would lose some. The queue is then `Extended` into
+//! its reserve for the same time. The input pauses only if that is not enough.
 
 use super::shared::{Context, Timer};
 use crate::SubscriptionId;

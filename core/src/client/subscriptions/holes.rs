@@ -1,8 +1,9 @@
-//! The numbers that a subscription to history has passed without their facts.
+//! Remembers the sequence numbers that a subscription to stored history has skipped, so that it
+//! still delivers their messages (*facts*) if they arrive late.
 //!
-//! A peer's backlog can bring those facts much later, also in a later run. A lane has room for only
-//! 16 ranges, so this table has all of them. At its limit, old holes merge: a fact between them can
-//! then arrive twice, but no hole closes without its fact.
+//! The backlog of another station can bring those facts much later, also in a later run. A lane
+//! (reorder buffer) has room for only 16 ranges, so this table has all of them. At its limit, old
+//! holes merge: a fact between them can then arrive twice, but no hole closes without its fact.
 //!
 //! A `Skipped` notice opens a *hole*, and the late fact closes it. The subscriber looks each fact
 //! up here, so that the lane delivers one that fills a hole instead of taking it for a copy.

@@ -1,7 +1,8 @@
 //! A hash map from publisher and topic to a value with a stable handle.
 //!
-//! `Lanes` stores its lanes here, and timers and key requests refer to them by `LaneId`. Each scan
-//! continues where the last one stopped, so repeated short scans visit every lane.
+//! `Lanes` stores its lanes (reorder buffers) here, so that each incoming publication finds its
+//! own. Timers and key requests refer to them by `LaneId`. Each scan continues where the last one
+//! stopped, so repeated short scans visit every lane.
 
 use alloc::vec::Vec;
 

@@ -1,9 +1,10 @@
-//! The sequences of a position: collecting them for a commit, and reading them for the next run.
+//! Encodes and restores the part of a subscription's saved *position* that says how far it has read
+//! each publisher's sequence, so that the next run can drop what a replay repeats.
 //!
-//! A subscription without marks takes its position from its lanes, which are ahead of the reader.
-//! `LanePositions` is a snapshot of them for one commit. The caller moves it back before each
-//! unread or withheld fact, and cuts it to the size limit. `Marks`, which follow the reader itself,
-//! use only the free functions of this file.
+//! A subscription without `Marks` takes its position from its lanes (reorder buffers), which are
+//! ahead of the reader. `LanePositions` is a snapshot of them for one commit. The caller moves it
+//! back before each message that is unread or was lost for a transient reason, and cuts it to the
+//! size limit. `Marks`, which follow the reader itself, use only the free functions of this file.
 
 use alloc::vec::Vec;
 

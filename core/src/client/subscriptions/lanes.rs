@@ -1,8 +1,9 @@
-//! The lanes of one subscription, one per publisher and topic.
+//! Holds the lanes of one subscription, and shrinks the idle ones so that many publishers fit in
+//! memory. A *lane* reorders the messages (*facts*) of one publisher on one topic.
 //!
 //! A lane is *active* while it holds facts or tracks a gap, and *compact* otherwise. After ten
-//! silent minutes it *rests*: its epochs move to the table [`Resting`], from which its next fact
-//! brings them back.
+//! silent minutes it *rests*: its progress in each epoch (publisher's run) moves to the table
+//! [`Resting`], from which its next fact brings it back.
 //!
 //! History brings the publishers of days within seconds. The lanes of such a subscription therefore
 //! also rest when their limit is reached, oldest first. Among many active lanes, one that has

@@ -1,14 +1,15 @@
-//! How far a reader has come in each sequence, counted from the items that it takes.
+//! Records how far a reader has come in each sequence (one publisher's numbered messages on a
+//! topic), so that a later run resumes exactly after the last committed item.
 //!
-//! The lanes run ahead of the reader. These marks follow the reader itself, so they are exact after
-//! every item. A commit only starts a new generation: each mark keeps its committed value when it
-//! first changes after that.
+//! The lanes (reorder buffers) run ahead of the reader. These marks follow the items that the
+//! reader takes, so they are exact after every item. A commit only starts a new generation: each
+//! mark keeps its committed value when it first changes after that.
 //!
 //! A commit therefore takes constant time, and `encode` can produce the committed position later. A
 //! mark is an *edge*, the highest number reached, and the *holes* below it, which a later run still
 //! delivers. Beyond the limit on sequences, some are evicted. The position records the range of
-//! their epochs, so that a later run reports `Resynced` if one continues. Beyond the limit on
-//! holes, neighbours merge, which can repeat a fact but not lose one.
+//! their epochs (publishers' runs), so that a later run reports `Resynced` if one continues. Beyond
+//! the limit on holes, neighbours merge, which can repeat a message but not lose one.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

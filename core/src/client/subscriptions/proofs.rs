@@ -1,9 +1,10 @@
-//! The proofs of a subscription that asks for tallies.
+//! Checks what a subscription has delivered against its publishers' tallies, so that the reader
+//! learns whether it has had every message (*fact*).
 //!
 //! A *tally* is a publisher's signed list of what it has sent, and a *proof* shows that the reader
 //! has had all of it. The `Checker` holds those rules, and this type decides when it runs. A tally
 //! passes through the reader's queue, and is compared with the [`Marks`] when the reader reaches
-//! it. A position therefore covers facts and tallies up to the same point.
+//! it. A saved position therefore covers facts and tallies up to the same point.
 //!
 //! A fact that a tally lists may still be on its way. Unless too many are missing, the checker
 //! therefore gives up on it only at the second *review*, or at the final one that ends the history.

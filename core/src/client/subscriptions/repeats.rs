@@ -1,13 +1,14 @@
-//! Judges a publication whose number its lane has taken before (WIRE.md section 6.7).
+//! Decides whether a publication that reuses a sequence number is a harmless copy, or a conflict of
+//! which the reader must learn (WIRE.md section 6.7).
 //!
-//! The table of copies forgets a publication when it expires. This table has digests of the latest
-//! facts of one subscription, whatever their age, so it also finds a conflict in a replay.
+//! The duplicate table forgets a publication when it expires. This table has digests of the latest
+//! publications of one subscription, whatever their age, so it also finds a conflict in a replay.
 //!
 //! A repeat is a *copy* if it is the same publication, or a *twin*: the same payload signed again
-//! after its first signature has expired. Any other repeat is a *conflict*, which the lane reports.
-//! A sealed payload can be compared only after decryption, so `differs` decides that case later.
-//! The ring holds `ClientLimits::recent_facts` digests. For an older number, the lane decides
-//! without one.
+//! after its first signature has expired. Any other repeat is a *conflict*, which the lane (reorder
+//! buffer) reports. An encrypted payload can be compared only after decryption, so `differs`
+//! decides that case later. The ring holds `ClientLimits::recent_facts` digests. For an older
+//! number, the lane decides without one.
 
 use alloc::vec::Vec;
 use core::num::NonZeroU64;

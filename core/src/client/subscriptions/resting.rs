@@ -1,12 +1,14 @@
-//! The sequences that no lane tracks at present: those of silent publishers, those that have made
-//! way for another epoch of their lane, and those of an earlier run.
+//! Keeps a compact record of the progress of each sequence that no lane (reorder buffer) tracks at
+//! present. A sequence is what one publisher sends on one topic in one epoch (run).
 //!
-//! A sequence stays until it continues or the table is full, so a hole shows after any silence. All
+//! These *resting* sequences are those of silent publishers, those that have made way for another
+//! epoch of their lane, and those from the saved position of an earlier run. A sequence stays until
+//! it continues or the table is full, so a missing number shows after any silence. All
 //! subscriptions share the table, so that one with many brief runs cannot crowd out the others.
 //!
 //! Beyond `ClientLimits::resting_lanes`, `eviction` chooses the sequences to forget. The table
 //! keeps only the range of their epochs for each subscription, and a lane reports `Resynced` when a
-//! fact may continue one of them. The sequences of a position do not count against the limit.
+//! message may continue one of them. The sequences of a position do not count against the limit.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;

@@ -1,7 +1,9 @@
-//! The sequences of an earlier run that have not continued yet.
+//! Holds the progress that a subscription has restored from its saved position, for each sequence
+//! (one publisher's numbered messages on a topic) until its next message arrives.
 //!
-//! Nothing joins them after the start, so they stand in one sorted vector. It shrinks as they leave
-//! for their lanes, and a reader that resumes a fleet therefore never pays for both forms at once.
+//! No sequence is added after the start, so they stand in one sorted vector. It shrinks as they
+//! leave for their lanes (reorder buffers), and a reader that resumes many publishers therefore
+//! never pays for both forms at once.
 //!
 //! `Resting` keeps one of these for each subscription that resumes from a position. Nothing is
 //! evicted from it, because the position already had a limit.

@@ -1,4 +1,4 @@
-//! The resources that all subscribers draw on.
+//! The timers, tables and memory budget that all local subscriptions of a client share.
 //!
 //! `Subscriptions` owns them, and lends them to one subscriber at a time in a `Context`. A
 //! subscriber can thus set timers and count against the common limits without knowing the others.

@@ -1,11 +1,13 @@
-//! Decides whether the numbers before the first fact of a sequence count as missing.
+//! Decides whether the sequence numbers before the first message (*fact*) that a subscription gets
+//! from a publisher count as lost.
 //!
 //! If the first fact has number 5, then 1 to 4 were either lost or published before the stream
 //! began. This type keeps the time from which the stream is complete: the first acceptance by a
-//! station, or the start of its history if that is earlier. An epoch that began after that time, by
-//! more than the allowed clock skew, is *owed* from number 1. Its lane waits for the earlier
-//! numbers, and reports them as `Skipped` if they do not come. In any other case, the lane joins
-//! the sequence where it finds it, and does not report the earlier numbers.
+//! station, or the start of its history if that is earlier. An epoch (a publisher's run) that began
+//! after that time, by more than the allowed clock skew, is *owed* from number 1. Its lane (reorder
+//! buffer) waits for the earlier numbers, and reports them as `Skipped` if they do not come. In any
+//! other case, the lane joins the sequence where it finds it, and does not report the earlier
+//! numbers.
 
 use super::types::Fact;
 use crate::api::request::{Start, Subscribe};

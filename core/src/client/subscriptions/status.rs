@@ -1,4 +1,5 @@
-//! The public figures of a subscription.
+//! `SubscriptionStatus`, the snapshot with which an application monitors one subscription: its
+//! backlog, its counts of delivered and lost publications, and any outage or refusal.
 
 use crate::base::time::WallMs;
 use crate::code::SubscribeRefusal;

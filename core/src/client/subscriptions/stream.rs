@@ -1,14 +1,14 @@
 //! The output of one subscription: the reader's queue and the pending `Dropped` notices.
 //!
-//! Facts and notices share one queue, so the reader sees them in the order in which they were
-//! pushed. Every change of the queue's contents goes through `change`, which keeps the shared byte
-//! budget exact and wakes the reader.
+//! Facts (verified publications) and notices share one queue, so the reader sees them in the order
+//! in which they were pushed. Every change of the queue's contents goes through `change`, which
+//! keeps the shared byte budget exact and wakes the reader.
 //!
 //! `push` takes every item until the stream is closed, and ignores later ones. While `is_full`, the
-//! subscriber leaves facts in their lanes. If the queue overflows anyway, its `OnFull` policy
-//! applies, and the reader gets a `Lagged` that counts the lost items. Two kinds of notice wait
-//! outside the queue: `Dropped`, so that many drops make one notice, and a `Gap` that waits for a
-//! checkpoint. `close` queues both before `Ended`.
+//! subscriber leaves facts in their lanes (reorder buffers). If the queue overflows anyway, its
+//! `OnFull` policy applies, and the reader gets a `Lagged` that counts the lost items. Two kinds of
+//! notice wait outside the queue: `Dropped`, so that many drops make one notice, and a `Gap` that
+//! waits for a checkpoint of the station offsets. `close` queues both before `Ended`.
 
 use alloc::boxed::Box;
 

@@ -1,4 +1,5 @@
-//! One local subscription. It moves facts through its lanes into its stream.
+//! One local subscription. It orders and decrypts its verified publications (*facts*), queues them
+//! for the application, and reports those that are lost.
 //!
 //! A *lane* orders the facts of one publisher on one topic, and the *stream* is the reader's queue.
 //! `offer` passes a verified fact to its lane. `sync` follows every change of a lane: it decrypts

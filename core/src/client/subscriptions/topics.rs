@@ -1,9 +1,10 @@
 //! The topics in use, each with the subscriptions that match it.
 //!
-//! A lane names its topic by a small `TopicId`, so each name is stored once, and a fact on a known
-//! topic needs no matching of filters. `Subscriptions` updates the lists of readers when a
-//! subscription starts or ends. A topic is removed with its last reference. Its id then finds
-//! nothing, even if another topic takes the slot.
+//! A lane (the reorder buffer for one publisher and topic) names its topic by a small `TopicId`, so
+//! each name is stored once, and a publication on a known topic needs no matching of filters.
+//! `Subscriptions` updates the lists of readers when a subscription starts or ends. A topic is
+//! removed with its last reference. Its id then finds nothing, even if another topic takes the
+//! slot.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;

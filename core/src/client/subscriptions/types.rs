@@ -1,4 +1,8 @@
-//! The values and the trait through which the subscriptions and their owner communicate.
+//! The types through which the local subscriptions and the rest of the client communicate.
+//!
+//! The trait `Host` gives the subscriptions their decryption keys, station offsets and counters, so
+//! that they need not know about links. The other types describe a reader's backlog for flow
+//! control, and identify topics and lanes (reorder buffers).
 
 use alloc::vec::Vec;
 use core::ops::Range;

@@ -1,9 +1,10 @@
-//! The facts that this run has lost, but that a later run could deliver.
+//! Tracks the messages (*facts*) that this run of the program has lost but a later run could
+//! deliver, so that the subscription's saved position does not move past them.
 //!
-//! A fact may be dropped or stay encrypted because of a temporary failure or a missing grant. The
-//! reader gets a notice and reads on, but its position must stay before that fact. While this table
-//! has any entry, no new station offsets are recorded, and a position that is taken from the lanes
-//! is moved back.
+//! A fact may be dropped or stay encrypted because of a temporary failure or a missing grant (the
+//! entitlement to a key). The reader gets a notice and reads on, but its position must stay before
+//! that fact. While this table has any entry, no new station offsets are recorded, and a position
+//! that is taken from the lanes (reorder buffers) is moved back.
 //!
 //! An entry ends when another copy of its fact is delivered. All entries end once the last of them
 //! has expired, so that the position does not stand still for ever. In history, they last for at

@@ -1,8 +1,10 @@
-//! Handles the frames that a station sends about a subscription.
+//! Handles the frames that a station (server) sends about a subscription, to track where it can
+//! resume and whether anything was lost.
 //!
-//! `subscribed` makes the link a *carrier* of the subscription. Each event then advances the
-//! carrier's position, and `progress` its *level*: the time up to which everything that the station
-//! accepted has been received. `Continuity` keeps both, and decides on the readers' notices.
+//! `subscribed` makes the link a *carrier* of the subscription. Each event (a frame with a
+//! publication) then advances the carrier's position, and `progress` its *level*: the time up to
+//! which everything that the station accepted has been received. `Continuity` keeps both, and
+//! decides on the readers' notices.
 //!
 //! If a station skips publications, or replays fewer than it announced, the readers get a `Gap`
 //! unless another station covers the loss. A refusal ends the request and schedules a retry. A

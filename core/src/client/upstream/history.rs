@@ -2,13 +2,13 @@
 //!
 //! The duplicate table does not hold expired publications. A reader recognises their copies only by
 //! sequence number, and a long replay can make it forget sequences. One station at a time therefore
-//! replays such publications. The others wait, and then continue from their mesh's *level*, the
-//! time up to which everything has been received. If the replaying link ends, a waiting one takes
-//! over. The reader gets `CaughtUp` once, when every mesh that was asked has sent its history and
-//! no replay is running.
+//! replays such publications. The others wait, and then continue from the *level* of their mesh
+//! (cluster), the time up to which everything has been received. If the replaying link ends, a
+//! waiting one takes over. The reader gets `CaughtUp` once, when every mesh that was asked has sent
+//! its history and no replay is running.
 //!
-//! If a station does not keep the realm, it gets a plain subscription where that can serve the
-//! reader. Otherwise the reader learns of the refusal `NotKept`.
+//! If a station does not store the realm (topic namespace) on disk, it gets a plain subscription
+//! where that can serve the reader. Otherwise the reader learns of the refusal `NotKept`.
 
 use super::{Target, Timer, Upstream, UpstreamEvent, UpstreamSubscription};
 use crate::api::request::Start;

@@ -6,9 +6,10 @@
 //! `CaughtUp`. To save frames, `renew` grants only when a station gains half a window, or on the
 //! `TICK` timer. It grants nothing while the readers have no room.
 //!
-//! A station that has used up its credit is *starved*. It may hold a missing fact, so the readers
-//! suspend their gap timers as during a replay. A station that sends beyond its credit no longer
-//! counts as paced, so the client stops reading its link while a pausing reader's queue is full.
+//! A station that has used up its credit is *starved*. It may hold a missing publication, so the
+//! readers suspend their gap timers as during a replay. A station that sends beyond its credit no
+//! longer counts as paced, so the client stops reading its link while a pausing reader's queue is
+//! full.
 
 use super::frames::REPLAY_HEARTBEAT;
 use super::{Timer, Upstream, UpstreamSubscription};

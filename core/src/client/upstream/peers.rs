@@ -1,9 +1,10 @@
-//! Tracks which stations of a mesh may still have publications that a subscription lacks (WIRE.md
-//! section 9.12).
+//! Tracks which stations of a mesh (cluster) may still have publications that a subscription lacks
+//! (WIRE.md section 9.12).
 //!
-//! In a kept realm, each station tells its subscribers which peers it has not fully copied yet.
-//! Such a peer's part is *outstanding*, unless the subscription also uses that peer, or another
-//! station that has its part.
+//! In a kept (persistent) realm, the stations copy each other's publications, and each station
+//! tells its subscribers which peers it has not fully copied yet. Such a peer's part is
+//! *outstanding*, unless the subscription also uses that peer, or another station that has its
+//! part.
 //!
 //! A history without that part would be incomplete, so `has_served` holds `CaughtUp` back until it
 //! has arrived. The wait has no timeout here. After `REPORT_AFTER`, the readers get an

@@ -1,14 +1,16 @@
-//! One subscription on one link, and the frame that requests it.
+//! Builds the frame that asks one station (server) for a subscription, and holds the state of that
+//! request on the station's link.
 //!
 //! A link has at most one `Request` for a subscription. It is pending until the station accepts it,
 //! may then replay, and is removed at a refusal or with its link. `frames.rs` makes the changes
 //! that the station's frames cause. The request resumes from the station's saved position, or on a
-//! backbone from that of another station. If the station supports credit, the request uses it for a
-//! replay, for history and for a reader that withholds credit.
+//! backbone (a log that stations share) from that of another station. If the station supports
+//! credit (flow control), the request uses it for a replay, for history and for a reader that
+//! withholds credit.
 //!
-//! If a station cannot supply the history or the tallies that the reader needs, the client sends
-//! nothing and treats that as the station's refusal. If a request gets no answer in time,
-//! `Timer::Answer` ends its link.
+//! If a station cannot supply the history or the tallies (publishers' signed manifests) that the
+//! reader needs, the client sends nothing and treats that as the station's refusal. If a request
+//! gets no answer in time, `Timer::Answer` ends its link.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

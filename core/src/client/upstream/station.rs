@@ -1,4 +1,4 @@
-//! What an upstream subscription needs to know about a station.
+//! A snapshot of one station (server), for the code that subscribes there.
 //!
 //! `Upstream` has no access to the links. The coordinator therefore copies a station's identity,
 //! clock and capabilities from its connection, for each request and for each frame that it passes

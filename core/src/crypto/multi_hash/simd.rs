@@ -1,6 +1,7 @@
 //! SHA-2 (FIPS 180-4) of several messages at once, one in each lane of a 256-bit register.
 //!
-//! `sha2` hashes one message at a time and has no such interface. The inputs are not secret.
+//! This speeds up the hashing of batches of publications. `sha2` hashes one message at a time and
+//! has no such interface. The inputs are not secret.
 
 use fearless_simd::prelude::*;
 use fearless_simd::{Simd, u8x32, u32x8, u64x4};

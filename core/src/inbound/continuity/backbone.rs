@@ -1,7 +1,9 @@
-//! Positions that are valid at every station of a backbone.
+//! Lets a subscription resume at any station of a *backbone*, which is a log that several stations
+//! (servers) share, so that a failover causes no gap.
 //!
-//! The stations of a backbone share one log and one mesh id. A new link therefore continues another
-//! carrier's position, and an ended carrier matters only while it has a gap.
+//! Those stations have one mesh (cluster) id and the same offsets. A *carrier* is a link whose
+//! station has accepted the subscription. A new link continues another carrier's position, and an
+//! ended carrier matters only while it has a gap.
 
 use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent};
 use crate::base::time::Now;

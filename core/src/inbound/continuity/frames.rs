@@ -1,4 +1,5 @@
-//! Translates a station's frames into the inputs of a [`Continuity`].
+//! Translates a station's frames about a subscription into the inputs of a [`Continuity`], which
+//! tracks outages and reports what may be missing.
 //!
 //! A station promises a number of publications when it starts a replay. `ReplayOwed` turns a replay
 //! that ends short of that number into a `Skip`, so that the loss is handled like one that the

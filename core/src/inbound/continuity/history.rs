@@ -1,9 +1,10 @@
-//! Stations that keep a realm, and can therefore replay from a time instead of a position.
+//! Lets a subscription fail over without a gap to a station that keeps its realm (stores the topics
+//! on disk), and can therefore replay from a time instead of a position.
 //!
 //! A subscription can move to such a station without having a position there. It asks for
 //! everything since its *level*, the time up to which it has received all publications of that
-//! mesh. `Continuity` treats the acceptance as a successful resume, and so reports no gap for that
-//! mesh unless the station then skips publications.
+//! station's mesh (cluster). `Continuity` treats the acceptance as a successful resume, and so
+//! reports no gap for that mesh unless the station then skips publications.
 
 use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent, Resume};
 use crate::base::time::{Instant, Now, WallMs};

@@ -1,4 +1,5 @@
-//! Whether a new mesh replaces the known ones, or is added to them.
+//! Decides whether a new mesh (cluster of stations) replaces those that a subscription knew, so
+//! that the subscription does not wait for one that cannot return.
 //!
 //! A mesh cannot return once other meshes answer at all addresses. A station without a stored key
 //! is another mesh after each restart.

@@ -1,4 +1,8 @@
-//! Arguments and results of a [`Dedup`](super::Dedup).
+//! The arguments and results of a [`Dedup`](super::Dedup), the table that recognises copies of
+//! publications.
+//!
+//! A caller uses them to look a publication up by its signature, to record it, and to learn why the
+//! table had no room.
 
 use core::fmt;
 

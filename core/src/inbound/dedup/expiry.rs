@@ -1,4 +1,5 @@
-//! The timer wheel and the free lists of a dedup table, as intrusive FIFO lists.
+//! The timer wheel and the free lists with which the duplicate table expires its entries and reuses
+//! their slots. Both are intrusive FIFO lists.
 //!
 //! Most entries have the same lifetime. FIFO order therefore visits slots in memory order, which
 //! lets the processor prefetch them.

@@ -1,4 +1,5 @@
-//! The keyed hashes of a dedup table.
+//! The keyed hashes by which the duplicate table finds a publication and its publisher's quota. The
+//! keys are secret, so that a peer cannot choose colliding inputs.
 //!
 //! Publisher and signature are hashed with NH, as in UMAC. Of the 128-bit sum, 112 bits are kept:
 //! the XOR of both halves, and 48 bits of the high half. Two inputs chosen without the key have the

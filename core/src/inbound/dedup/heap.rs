@@ -1,4 +1,5 @@
-//! The operations of the growing table that clients and stations use.
+//! The heap-allocated form of `Dedup`, the table that recognises copies of publications. Clients
+//! and stations use it because it grows on demand. It also adds early eviction and prefetching.
 //!
 //! When the table is full, `commit_evicting` looks for *covered* entries, whose copies the caller
 //! would recognise without the table. The search is bounded, and fails with `DedupFull`.

@@ -1,4 +1,5 @@
-//! Counts the dedup entries of each publisher, across all its topics and epochs.
+//! Counts each publisher's entries in the duplicate table, across all its topics and runs, to
+//! enforce a quota.
 //!
 //! The low 16 bits of a signature key select the counter. Publishers with the same counter share a
 //! quota. With 4096 counters that affects one pair in 4096, and the pairs depend on the seed.

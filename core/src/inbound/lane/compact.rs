@@ -1,9 +1,11 @@
-//! The 40-byte form of a lane that has one epoch, no gaps and nothing pending.
+//! The 40-byte form of a lane (reorder buffer), which saves memory while the lane has one epoch
+//! (publisher's run), no gaps and nothing pending.
 //!
-//! A lane orders the facts of one publisher on one topic, and in a fleet nearly all lanes only wait
-//! for their next number. `after_next` handles that fact without the full `Lane`, and gives the
-//! same state as the full lane would. For any other input, the caller calls `expand` first.
-//! Compacting loses only the counters: a lane whose state does not fit stays in its full form.
+//! A lane orders the facts (messages) of one publisher on one topic, and among many publishers
+//! nearly all lanes only wait for their next number. `after_next` handles that fact without the
+//! full `Lane`, and gives the same state as the full lane would. For any other input, the caller
+//! calls `expand` first. Compacting loses only the counters: a lane whose state does not fit stays
+//! in its full form.
 
 use core::num::NonZeroU64;
 

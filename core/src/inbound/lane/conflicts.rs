@@ -1,9 +1,11 @@
-//! Merges repeated conflicts into one notice per epoch.
+//! Merges repeated conflicts into one notice per epoch (run of a publisher), so that they do not
+//! flood the reader.
 //!
-//! A *conflict* is a different publication under a number that was already used. A publisher that
-//! has lost its counter causes one with every fact, so the lane counts them in a report. It ends
-//! the report after `QUIET` without a conflict, or at the latest after `LONGEST`. Two reports can
-//! be open. A third epoch ends the older one early, so no count is lost.
+//! A *conflict* is a different publication under a sequence number that was already used. A
+//! publisher that has lost its counter causes one with every publication, so the lane (reorder
+//! buffer) counts them in a report. It ends the report after `QUIET` without a conflict, or at the
+//! latest after `LONGEST`. Two reports can be open. A third epoch ends the older one early, so no
+//! count is lost.
 
 use super::notices::LaneNotice;
 use crate::base::time::Instant;

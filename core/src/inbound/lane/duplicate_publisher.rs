@@ -1,8 +1,9 @@
 //! Detects two processes that publish on one topic with the same key.
 //!
-//! Each process has its own epoch. After an ordinary restart the old epoch soon falls silent, so
-//! two epochs that both still advance after `MAX_OVERLAP` show two processes. The lane then reports
-//! `TwoCounters` once for that pair, which has no effect on delivery. Only live facts count.
+//! Each process has its own epoch, the number that tells a publisher's runs apart. After an
+//! ordinary restart the old epoch soon falls silent, so two epochs that both still advance after
+//! `MAX_OVERLAP` show two processes. The lane (reorder buffer) then reports `TwoCounters` once for
+//! that pair, which has no effect on delivery. Replayed publications do not count.
 //!
 //! A third epoch replaces the one seen least recently and restarts the wait. Three processes that
 //! publish in turn can therefore go unreported.

@@ -1,4 +1,5 @@
-//! The epochs that a lane tracks.
+//! Decides which of a publisher's epochs a lane (reorder buffer) tracks, so that it can order the
+//! facts (messages) from before and after a restart in bounded memory.
 //!
 //! On its own, a lane orders two epochs and keeps a summary of a third. Of older epochs it
 //! remembers only the greatest.

@@ -1,10 +1,11 @@
-//! The clock for gap timeouts. It pauses while a replay may still fill the gaps.
+//! The clock that times a subscriber's wait for missing sequence numbers (gaps). It pauses while a
+//! replay may still fill them.
 //!
-//! Live facts from one station can be far ahead of another station's replay. On the monotonic
-//! clock, the lane would report the numbers between them as `Skipped` while they are still coming.
-//! It therefore gives its orders *gap time*, which stands still during a pause and never goes back.
-//! A pause ends by itself after `MAX_PAUSE` without progress, so a stalled replay cannot hold facts
-//! back for ever.
+//! Live facts (messages) from one station can be far ahead of another station's replay. On the
+//! monotonic clock, the lane (reorder buffer) would report the numbers between them as `Skipped`
+//! while they are still coming. It therefore gives each `Order` *gap time*, which stands still
+//! during a pause and never goes back. A pause ends by itself after `MAX_PAUSE` without progress,
+//! so a stalled replay cannot hold facts back for ever.
 
 use crate::base::time::{Duration, Instant};
 

@@ -1,8 +1,9 @@
-//! The 64-byte record that replaces a lane whose publisher is silent.
+//! The 64-byte record that replaces a lane (reorder buffer) whose publisher is silent, to save
+//! memory.
 //!
 //! The record holds two edges, one missing range, and one unreported range from 1 per edge. A lane
-//! with more state stays active until all its publications have expired. A `Client` keeps resting
-//! epochs instead, which lose nothing.
+//! with more state stays active until all its publications have expired. A `Client` keeps a
+//! `RestingEpoch` for each epoch (publisher's run) instead, which loses nothing.
 //!
 //! `rest` makes the record and `wake` restores the lane from it, so that a missing number still
 //! shows after the silence. An *edge* is the number up to which an epoch is decided, and the

@@ -1,10 +1,11 @@
-//! The queue of a lane's own notices.
+//! Queues the notices that a lane (reorder buffer) raises about its publisher, such as a restart or
+//! a reused sequence number (a *conflict*), until the caller polls them.
 //!
 //! A conflict report ends by a timeout, which cannot be refused. Each open report therefore
 //! reserves a slot.
 //!
-//! The lane checks `free` before it takes a fact that may cause a notice, and returns the fact as
-//! `Busy` if there is no room. The queue thus never has to drop a notice.
+//! The lane checks `free` before it takes a publication that may cause a notice, and returns the
+//! publication as `Busy` if there is no room. The queue thus never has to drop a notice.
 
 #[cfg(feature = "alloc")]
 use alloc::collections::VecDeque;

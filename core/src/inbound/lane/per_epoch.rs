@@ -1,4 +1,7 @@
-//! Storage with one entry for each epoch that a lane orders.
+//! A small vector with one entry for each epoch (run of a publisher) that a lane (reorder buffer)
+//! orders.
+//!
+//! The first two entries are stored inline, so that a lane works without an allocator.
 
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;

@@ -1,14 +1,15 @@
-//! Detects restarts of a publisher whose publications carry no epoch.
+//! Detects restarts of a publisher whose publications carry no epoch, the number that normally
+//! tells its runs apart.
 //!
-//! The evidence is a fact's sequence number and its expiry. The expiry stands in for the time of
-//! publication: a fact that expires after all earlier ones cannot be a copy of any of them.
-//! The rules are listed in the documentation of [`Lane`].
+//! The evidence is the sequence number and the expiry of each fact (message). The expiry stands in
+//! for the time of publication: a fact that expires after all earlier ones cannot be a copy of any
+//! of them. The rules are listed in the documentation of [`Lane`].
 //!
 //! Such a publisher numbers from the start again, and its new facts would all look like repeats. A
 //! *streak* of `RESTART_FACTS` fresh facts with old numbers therefore begins a synthetic epoch. The
 //! facts before the last of them are still judged in the old epoch. An epoch that a jump in the
 //! numbers began is *unconfirmed* while it brings only old facts, so that a straggler cannot
-//! displace the current epoch. If the lane is `Busy`, the evidence is rolled back.
+//! displace the current epoch. If the lane (reorder buffer) is `Busy`, the evidence is rolled back.
 
 use super::{EpochGuess, History, Lane, Mode, Offer, OfferResult, OrderSlot};
 use crate::base::time::WallMs;

@@ -1,8 +1,9 @@
-//! Epochs that leave a lane and return to it, so that its owner can remember any number of them.
+//! Moves the state of an epoch (one run of a publisher) out of a lane (reorder buffer) and back in,
+//! so that the lane's owner can remember any number of epochs in little memory.
 //!
-//! The owner calls [`Lane::follow`] before it offers a fact of an epoch that the lane does not
-//! track. The lane hands back an epoch that has nothing to wait for. It grows only while all of its
-//! epochs hold facts, so it never skips a gap to make room below its limit.
+//! The owner calls [`Lane::follow`] before it offers a fact (message) of an epoch that the lane
+//! does not track. The lane hands back an epoch that has nothing to wait for. It grows only while
+//! all of its epochs hold facts, so it never skips a gap to make room below its limit.
 //!
 //! A `RestingEpoch` keeps which numbers were delivered, so the epoch later continues without a
 //! notice. If the owner may have evicted it, the lane reports `Resynced`. If the lane has no room

@@ -1,4 +1,7 @@
-//! Configuration, inputs and outputs of a [`Lane`](super::Lane).
+//! The configuration, inputs and outputs of a [`Lane`](super::Lane), the reorder buffer for one
+//! publisher on one topic.
+//!
+//! They include `Mode`, with which a subscriber chooses its delivery order.
 
 use super::notices::LaneNotice;
 use crate::base::time::{Duration, WallMs};

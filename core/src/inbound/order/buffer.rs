@@ -1,7 +1,8 @@
 //! A bounded queue that also supports insertion in the middle.
 //!
-//! An `Order` has two: one for the facts behind a gap, sorted by number, and one for those that
-//! wait for `poll`. It checks for room before it inserts.
+//! An `Order`, which restores the order of a publisher's messages, has two: one for the messages
+//! behind a gap, sorted by sequence number, and one for those that wait for `poll`. It checks for
+//! room before it inserts.
 
 use crate::collections::growth::Growth;
 

@@ -1,4 +1,5 @@
-//! Records which sequence numbers of an epoch were delivered.
+//! Records which sequence numbers of an epoch (one run of a publisher) were delivered, to tell a
+//! late message (*fact*) from a repeated one.
 //!
 //! An `Order` needs this for a fact at or below its *edge*, the number up to which all is decided.
 //! If the number was delivered, the fact is a copy or a conflict, and otherwise it is late. The

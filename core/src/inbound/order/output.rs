@@ -1,8 +1,9 @@
-//! The released facts and skipped ranges that wait for `poll`.
+//! The output queue of an `Order`, which restores the order of a publisher's messages. It holds the
+//! released messages and the ranges of skipped numbers until `poll`.
 //!
 //! An `Order` appends its decisions here. A skipped range shares the slot of the entry after it,
-//! and `pop` returns the range first. Each entry has a rising *rank*, by which a lane merges the
-//! outputs of its epochs.
+//! and `pop` returns the range first. Each entry has a rising *rank*, by which a `Lane` merges the
+//! outputs for several runs of the publisher.
 //!
 //! A loss must be reported even when all slots are taken. Such a range goes to the *tail*, which
 //! needs no slot and grows with each further loss.

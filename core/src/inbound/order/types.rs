@@ -1,4 +1,7 @@
-//! Configuration, results and storage slots of an [`Order`](super::Order).
+//! The configuration, results and storage slots of an [`Order`](super::Order), which puts a
+//! publisher's messages back in sequence.
+//!
+//! The caller supplies the slots, so that ordering works without an allocator.
 
 use core::fmt;
 

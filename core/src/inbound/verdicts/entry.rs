@@ -1,4 +1,5 @@
-//! The cached state of one publisher.
+//! The cached verdict on whether a subscriber accepts one publisher, with its expiry and any
+//! membership lookup in progress.
 //!
 //! An entry of the `VerdictCache` starts with a lookup and no verdict, and the answer makes it
 //! `Admitted` or `Refused`. An admission can have a lookup too, which refreshes it. Once it is seen

@@ -1,4 +1,8 @@
-//! Limits and lifetimes of verdicts and lookups.
+//! The settings that bound a subscriber's membership lookups and its cache of their results
+//! (*verdicts*), and their validation.
+//!
+//! They keep unknown publishers from exhausting memory or lookups, and decide how long a verdict is
+//! trusted.
 
 use core::fmt;
 

@@ -1,10 +1,11 @@
-//! Limits the rate of lookups in one realm.
+//! Limits the rate at which a subscriber looks up publishers' membership in one realm (topic
+//! namespace).
 //!
 //! Anyone can create keys, and each new publisher costs a lookup at a station. Unknown publishers
 //! therefore get only half of a window's lookups, and those on one link only half of that. A flood
 //! of strangers then cannot keep known publishers from renewing their admissions. Nothing is queued
 //! here: at the limit, `take` returns `false`, and the `VerdictCache` answers `WindowSpent` for a
-//! fact that needs the lookup.
+//! publication that needs the lookup.
 
 use super::SourceLimits;
 use crate::base::time::Instant;

@@ -1,4 +1,7 @@
-//! The storage of verdicts: a cache whose slots are also linked into FIFO lists.
+//! The storage of the `VerdictCache`, which remembers whether a subscriber accepts each publisher.
+//!
+//! Its slots are also linked into FIFO lists, so that the cache finds its oldest entries without a
+//! search or an allocation.
 
 use super::Entry;
 use crate::collections::TableKey;

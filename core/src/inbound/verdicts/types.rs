@@ -1,4 +1,8 @@
-//! Arguments and results of a [`VerdictCache`](super::VerdictCache).
+//! The arguments and results of a [`VerdictCache`](super::VerdictCache), which remembers whether a
+//! subscriber accepts each publisher.
+//!
+//! Through them, the cache tells its caller to deliver, hold or drop a publication, and the caller
+//! reports the result of a membership lookup.
 
 use core::fmt;
 

@@ -1,5 +1,6 @@
-//! Applies the capability `slow_links` to the deadlines that a [`Link`] keeps itself: those of an
-//! incomplete frame, of a probe and of a blocked write.
+//! Keeps a slow but working link from timing out. With the capability `slow_links`, it extends the
+//! deadlines that a [`Link`] keeps itself: those of an incomplete frame, of a probe (ping) and of a
+//! blocked write.
 //!
 //! The connection calls `extend_deadlines` just before the link checks its timers. A deadline that
 //! has passed moves if enough bytes have crossed the link meanwhile, by the rule in `traffic.rs`.

@@ -1,13 +1,14 @@
-//! A distributor's right to act for its organisation, and the advertisement that proves it.
+//! Keeps renewing the right of a distributor (key service) to act for its organisation, and the
+//! advertisement that proves it, so that a revoked distributor stops serving keys.
 //!
 //! Members find a distributor through its *advertisement*, a record that expires. In each
 //! *renewal*, the client looks up the organisation's delegation to this node, `handle_lookup` signs
 //! a new advertisement, and the client stores that at the stations. One renewal runs at a time.
 //!
-//! A successful lookup gives a *lease*, without which the distributor refuses every pull. A denial
-//! ends the lease at once. After any other failure, the lease lasts until its advertisement
-//! expires, so a short outage of the lookups does not end it. A failed renewal is repeated after
-//! `RETRY_AFTER`, and the distributor's status shows its reason as `NotReady`.
+//! A successful lookup gives a *lease*, without which the distributor refuses every pull (request
+//! for keys). A denial ends the lease at once. After any other failure, the lease lasts until its
+//! advertisement expires, so a short outage of the lookups does not end it. A failed renewal is
+//! repeated after `RETRY_AFTER`, and the distributor's status shows its reason as `NotReady`.
 
 use alloc::vec::Vec;
 

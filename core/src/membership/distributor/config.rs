@@ -1,4 +1,8 @@
-//! The settings of a distributor.
+//! The settings of a distributor, the service that gives members the keys of their encrypted
+//! topics, and their validation.
+//!
+//! With them, an operator decides how keys are made, how often they rotate, how long they are kept,
+//! and who may have them.
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;

@@ -1,6 +1,7 @@
-//! Decides when a member that pulls its keys checks its distributor, retries, and rests.
+//! Keeps a member's encryption keys current: decides when it checks its distributor (the key
+//! service) for new ones, when it retries, and when it stops asking.
 //!
-//! A distributor can replace its keys before they expire, and a publisher must then stop sealing
+//! A distributor can replace its keys before they expire, and a publisher must then stop encrypting
 //! with the old ones. A *check* looks up the distributors' advertisements, and pulls (fetches) the
 //! current key if they have changed. If the group is *pinned* to one distributor, the check is
 //! simply a pull. A member checks on a timer, or before a publication if its publications can wait.

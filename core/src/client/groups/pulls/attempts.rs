@@ -1,4 +1,5 @@
-//! The open calls by which a member asks distributors for a group's keys.
+//! Tracks the open calls by which a member asks distributors (key services) for a group's
+//! encryption keys, so that a slow answer can still be used.
 //!
 //! Each call is an *attempt* of a *pull*, which is one request for keys. When a pull fails, its
 //! calls may still be in a busy distributor's queue, and starting again would lose their place.

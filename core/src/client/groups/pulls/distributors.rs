@@ -1,8 +1,10 @@
-//! What a member remembers about its organisation's distributors, and the lookups that renew it.
+//! Finds the distributors (key services) of a member's organisation and confirms their authority,
+//! so that the member takes encryption keys only from a node that may serve them.
 //!
-//! A *search* finds the advertisements. They say whom to call, but prove nothing, because the
-//! records that they carry may have been withdrawn. A *confirmation* therefore looks up the
-//! directory and one distributor's delegation.
+//! A *search* finds the advertisements that distributors store at the stations. They say whom to
+//! call, but prove nothing, because the records that they carry may have been withdrawn. A
+//! *confirmation* therefore looks up the directory, which names the organisation's key, and that
+//! key's delegation to one distributor.
 //!
 //! The pulls (key requests) of a group share these results, so only one search runs at a time, and
 //! one confirmation for each node. A failed search yields no targets. If the records deny a node,

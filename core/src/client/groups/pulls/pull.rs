@@ -1,4 +1,5 @@
-//! One request for keys: the distributors that it has yet to try, and its deadlines.
+//! The state of one *pull*, a request for a group's encryption keys: the distributors (key
+//! services) that it has yet to try, and the deadlines at which it moves on or fails.
 //!
 //! `Pulls` drives each `Pull` through the steps in `Stage`. Every completed step restarts the
 //! timeout, so that a pull succeeds on a slow link, but no pull lasts beyond `MAX_TIMEOUT`. A
