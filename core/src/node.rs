@@ -1,8 +1,10 @@
-//! Whole nodes, which a driver can run with few calls.
+//! Complete nodes (clients that publish and subscribe), which a *driver*, the code that supplies
+//! sockets and clocks, can run with few calls.
 //!
 //! Start at `endpoint`. It runs a `Client` through a `pump`, which owns the links' buffers, and
-//! secures them with `tls`. `reader` and `outbox` have the rules that the drivers' readers and
-//! outboxes share. `embedded` is a separate, smaller node that needs no allocator.
+//! secures them with `tls`. `reader` and `outbox` have the rules that all drivers share for reading
+//! a subscription, and for queueing publications on a disk. `embedded` is a separate, smaller node
+//! that needs no allocator.
 
 pub mod embedded;
 #[cfg(feature = "alloc")]

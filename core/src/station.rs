@@ -1,4 +1,5 @@
-//! The relay between publishers and subscribers.
+//! The *station*: the server that relays publications from publishers to subscribers, as a state
+//! machine without I/O.
 //!
 //! [`Station`] coordinates the parts below. Each owns its state and its timers, and knows neither
 //! the station nor another part.
@@ -24,12 +25,13 @@
 //! | `Reports` | diagnostics for the operator |
 //!
 //! `store` and `backbone` are no parts. They define what a station asks of its disk or its
-//! backbone.
+//! *backbone*, a log that several stations share, such as NATS JetStream.
 //!
-//! A *peer* is another station of the mesh, and a *cursor* is the station's state for one
-//! subscription. A *run id* names one unbroken series of offsets, such as those of a realm or of
-//! the feed to a peer. A position is valid only under its run id. A *run frame* is unrelated: it
-//! packs several `publish`, `published` or `event` frames into one.
+//! A *realm* is a namespace of topics, and an *anycast* is a publication for only one subscriber. A
+//! *peer* is another station of the *mesh*, in which stations forward to each other, and a *cursor*
+//! is the station's state for one subscription. A *run id* names one unbroken series of offsets,
+//! such as those of a realm or of the feed to a peer. A position is valid only under its run id. A
+//! *run frame* is unrelated: it packs several `publish`, `published` or `event` frames into one.
 
 pub mod backbone;
 mod config;

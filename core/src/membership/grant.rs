@@ -1,4 +1,9 @@
-//! Signed permissions to fetch the keys of sealed groups (WIRE.md section 13.3).
+//! Signs and verifies *grants*: permissions to fetch the keys of sealed (encrypted) groups of
+//! topics (WIRE.md section 13.3).
+//!
+//! The node that hands out those keys checks a member's grants to decide which keys it may have. A
+//! grant can let its *audience*, the node that it names, pass the permission on, so grants form
+//! chains.
 //!
 //! A member passes its grants to [`Group::token`](crate::Group::token), concatenated. A grant is
 //! not a secret, because only its audience can use it.

@@ -1,8 +1,10 @@
-//! The rules by which the key of a realm or an organisation admits, renews and revokes.
+//! Issues the signed records that say who belongs to a realm (a namespace of topics). With them,
+//! the key of a realm or an organisation admits, renews and revokes.
 //!
 //! An [`Issuer`] reads no clock and opens no file or socket. Its driver passes the time to each
-//! call, and provides the key's [`List`]s. Work that needs the stations is a [`Job`], which returns
-//! lookups and submissions one [`Step`] at a time, and ends with a report.
+//! call, and provides the key's [`List`]s, which store what the key has signed. Work that needs the
+//! stations is a [`Job`], which returns lookups and submissions one [`Step`] at a time, and ends
+//! with a report.
 //!
 //! Several hosts may have the same key, and any of them may run from an old backup. Three rules
 //! keep them from undoing each other's work:

@@ -1,4 +1,5 @@
-//! A member's keys for one sealed group (WIRE.md section 6.2).
+//! Holds the keys with which a member encrypts and decrypts the publications of one sealed
+//! (encrypted) group of topics (WIRE.md section 6.2).
 //!
 //! A group's key changes regularly. Each key belongs to a *period*, whose id a sealed publication
 //! names, and each publisher encrypts with a *subkey* that is derived from the period's key. The
@@ -7,7 +8,8 @@
 //! `handle_refusal`.
 //!
 //! A key expires as soon as either clock reaches its end. Pending requests never delay the use of a
-//! key already held. The seal policy can only become stricter.
+//! key already held. The seal policy, which says whether the group requires encryption, can only
+//! become stricter.
 //!
 //! A request fails if it is refused, gets an invalid answer or reaches its deadline. The keyring
 //! repeats a request for the current key after a backoff. Meanwhile, `lookup` and `sealing` return

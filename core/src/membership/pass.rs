@@ -1,9 +1,11 @@
-//! Short permissions to read, for nodes that are no members (WIRE.md section 16).
+//! Signs and verifies *passes*: short-lived permissions to read, for nodes that are not members of
+//! a realm, such as a web page (WIRE.md section 16).
 //!
-//! An *inviter* is a member whose term has an [`Inviter`]. It signs a pass for each *holder*, and
-//! nobody stores that pass. The holder joins the inviter's group with a [`Token`](crate::Token)
-//! that consists of the pass and the inviter's grants. Its client then shows the pass on every
-//! link, and joining again replaces it. A pass is not a secret, because only its holder can use it.
+//! An *inviter* is a member whose term (its membership record) has an [`Inviter`]. It signs a pass
+//! for each *holder*, and nobody stores that pass. The holder joins the inviter's group of
+//! encrypted topics with a [`Token`](crate::Token) that consists of the pass and the inviter's
+//! grants, which entitle it to the group's keys. Its client then shows the pass on every link, and
+//! joining again replaces it. A pass is not a secret, because only its holder can use it.
 //!
 //! Every holder gets the group's keys, so only the stations enforce the filters of a pass.
 //!

@@ -1,4 +1,5 @@
-//! Signed statements about who belongs to a realm (WIRE.md section 12).
+//! Membership *records*: signed statements about who belongs to a realm, which is a namespace of
+//! topics (WIRE.md section 12). Stations and subscribers use them to decide which nodes to accept.
 //!
 //! A *realm key* endorses members and names the key of each organisation. An *organisation key*
 //! delegates to nodes. A *tombstone* withdraws any of these records. A [`Term`] says when a node

@@ -1,7 +1,9 @@
-//! A node that needs no allocator.
+//! A node (a client that publishes and subscribes) for microcontrollers, which needs no allocator.
 //!
-//! A [`Node`] keeps one link to one station. It subscribes, publishes, verifies, orders, decrypts
-//! and resumes in fixed memory. Input beyond that memory causes back-pressure or a [`Notice`].
+//! A [`Node`] keeps one link to one station (server). It subscribes, publishes, verifies, orders,
+//! decrypts and resumes in fixed memory. Input beyond that memory causes back-pressure or a
+//! [`Notice`]. A *fact* is a delivered publication, and a *lane* is the reorder buffer for one
+//! publisher on one topic.
 //!
 //! Each turn of a driver has these steps:
 //!

@@ -1,8 +1,9 @@
-//! A whole node without I/O. It takes socket bytes and the time, and says what to do next.
+//! A complete node (a client that publishes and subscribes) without I/O, for programs that bring
+//! their own sockets and event loop. It takes socket bytes and the time, and says what to do next.
 //!
-//! An [`Endpoint`] runs TLS, pulls its group's keys, seals, resends, reconnects and resumes. Its
-//! driver only connects, reads, writes, stores and sleeps. It needs an allocator, but no `std`,
-//! thread or clock. The [front page](crate) shows that loop on a socket, and the
+//! An [`Endpoint`] runs TLS, fetches the keys of encrypted topics, encrypts, resends, reconnects
+//! and resumes. Its driver only connects, reads, writes, stores and sleeps. It needs an allocator,
+//! but no `std`, thread or clock. The [front page](crate) shows that loop on a socket, and the
 //! [manual](crate::manual::driver) explains each step. `tidings_common::endpoint` opens an endpoint
 //! from an invitation and keeps its state in files.
 //!

@@ -1,10 +1,11 @@
-//! The rules of the outbox, in which facts wait on a disk until a station has accepted them.
+//! The rules of the *outbox*, in which a publisher's messages (*facts*) wait on a disk until a
+//! station has accepted them, so that they survive outages and restarts.
 //!
 //! This module serves the drivers of this project. It is not part of the public interface.
 //!
-//! A fact gets its number when it is stored, and its seal and signature when it is sent. The store
-//! has one *queue* of *rows* for each topic. A driver appends the facts that [`admit`] returns, and
-//! runs a [`Sender`], which empties the queues through its [`Request`]s.
+//! A fact gets its sequence number when it is stored, and is encrypted and signed when it is sent.
+//! The store has one *queue* of *rows* for each topic. A driver appends the facts that [`admit`]
+//! returns, and runs a [`Sender`], which empties the queues through its [`Request`]s.
 //!
 //! The rows that a sender has in memory are its *window*. If a row's signature expires before the
 //! sender learns of an acceptance, the row is signed again under the same number. The two

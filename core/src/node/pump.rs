@@ -1,4 +1,6 @@
-//! Link buffers, and a client behind one `poll`.
+//! Moves bytes between a driver's sockets and the core, which does no I/O, so that a driver needs
+//! no buffering of its own. It has the buffers of a link, and the *pump*, which is a client with
+//! those buffers behind one `poll`.
 //!
 //! This is the level below [`Endpoint`](crate::Endpoint), with which a node's driver should start.
 //! A [`Pump`] runs a [`Client`](crate::Client) behind the same kind of `poll`, but has no TLS and

@@ -1,9 +1,11 @@
-//! The rules of the drivers' `Reader`, without I/O.
+//! The rules by which every driver's `Reader` reads a subscription and reports losses as errors,
+//! without I/O.
 //!
 //! This module serves the drivers of this project. It is not part of the public interface.
 //!
-//! A subscription yields facts and notices. A program that asks only for facts must still learn of
-//! a loss, in the same way in every language. So a driver takes items with `poll`, and passes the
+//! A subscription yields *facts*, which are verified publications, and *notices*, which report a
+//! possible loss or a change of state. A program that asks only for facts must still learn of a
+//! loss, in the same way in every language. So a driver takes items with `poll`, and passes the
 //! notices that it does not show to `check`, which turns the serious ones into a `ReadError`. A
 //! reader with `until_now` ends at `CaughtUp`. If its subscription ends before that, it gets an
 //! error, so that a part of the history cannot pass for the whole.

@@ -1,4 +1,5 @@
-//! Sans-IO TLS 1.3 with node keys.
+//! Sans-IO TLS 1.3, which encrypts the connections to stations and authenticates each side by its
+//! own key instead of a certificate authority.
 //!
 //! An `Endpoint` runs TLS itself, so its driver only enables a feature:
 //!

@@ -1,4 +1,5 @@
-//! Topics inside one process: balanced groups, broadcast, acknowledgements and redelivery.
+//! A message bus within one process, which needs no station or network. Its topics offer balanced
+//! groups (like NATS queue groups), broadcast, acknowledgements and redelivery.
 //!
 //! A [`Hub`] maps names to topics, and each [`Topic`] is an independent state machine. The crate
 //! `tidings-hub` adds async and blocking handles.

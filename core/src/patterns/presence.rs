@@ -1,4 +1,5 @@
-//! Which members of a realm are connected.
+//! Lets an application watch which members of a realm (a namespace of topics) are connected, for
+//! example to show which devices are online.
 //!
 //! A [`View`] asks every station of its [`Client`](crate::Client), and follows their answers
 //! whether or not the application takes the changes. The drivers' `presence` returns a handle to

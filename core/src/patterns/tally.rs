@@ -1,7 +1,8 @@
 //! Proof that a reader has everything that a publisher has sent (WIRE.md section 15).
 //!
-//! A reader can see a hole in a sequence, but not a missing end, run or topic. A publisher with an
-//! outbox therefore signs *tallies*, which list the numbers that it has sent. Each names the one
+//! A reader can see a hole in a publisher's sequence numbers, but not that the last publications, a
+//! whole run of the publisher or a whole topic are missing. A publisher with an outbox (a queue on
+//! disk) therefore signs *tallies*, which list the numbers that it has sent. Each names the one
 //! before it, so a station cannot leave one out either.
 //!
 //! A subscription asks for them with [`Subscribe::complete`](crate::Subscribe::complete). Its

@@ -1,8 +1,10 @@
-//! The account of one subscription's credit on one link (WIRE.md section 9.10).
+//! Counts how much a station may still send to one subscription on one link, which is called its
+//! *credit* (WIRE.md section 9.10).
 //!
-//! Credit is flow control: a node allows its station only as many events and bytes as it has room
-//! for. The station and the node each keep an account, and count the same events. The limits are
-//! totals since the subscription began and never fall, so a repeated grant changes nothing.
+//! Credit is flow control: a node allows its station only as many events (delivered publications)
+//! and bytes as it has room for. The station and the node each keep an account, and count the same
+//! events. The limits are totals since the subscription began and never fall, so a repeated grant
+//! changes nothing.
 //!
 //! The station may send while both counts are below their limits, so its last event can exceed the
 //! limit on bytes. It then waits until the node raises the limits.

@@ -1,10 +1,11 @@
-//! How long the facts of a subscription wait for a key or a lookup whose request has failed,
-//! and how long a reader waits for a peer.
+//! The timeouts and retry delays for received publications (*facts*) that wait for a decryption key
+//! or a membership lookup whose request has failed. They let a subscription outlast a short outage
+//! without a loss. The time for which a reader waits for history from another station is here too.
 //!
-//! Before it delivers a fact, a client may have to *pull* the group's key from a distributor, or
-//! look up the publisher at a station. If that fails for a temporary reason, the facts can wait
-//! only in a subscription that withholds credit, because its stations then stop sending.
-//! `Subscribe::patience` selects the `Patience` accordingly.
+//! Before it delivers a fact, a client may have to *pull* (fetch) the key from the node that
+//! distributes it, or look up the publisher at a station. If that fails for a temporary reason, the
+//! facts can wait only in a subscription that withholds credit (flow control), because its stations
+//! then stop sending. `Subscribe::patience` selects the `Patience` accordingly.
 
 use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant};

@@ -1,4 +1,6 @@
-//! The rules of resending that `Client` and the embedded node share (WIRE.md section 9.9).
+//! Decides for how long a publisher resends a publication that no station has accepted, and after
+//! which refusals (WIRE.md section 9.9). `Client` and the embedded node share these rules, so that
+//! they behave alike.
 //!
 //! A *transient* refusal is one after which the publisher may send the same bytes again.
 

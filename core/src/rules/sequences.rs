@@ -1,4 +1,5 @@
-//! Assigns the epoch and sequence number of each outgoing publication.
+//! Assigns each outgoing publication its sequence number, and its *epoch*, the number that tells a
+//! publisher's runs apart.
 //!
 //! Subscribers detect losses and copies by these numbers, so a publisher must neither skip nor
 //! reuse one. Each topic counts from 1 within an epoch. `next` only proposes a number, and `commit`

@@ -1,7 +1,8 @@
-//! Decides whether two different publications with the same sequence number may be the same fact.
+//! Decides whether two different publications with the same sequence number may be the same
+//! message, signed twice.
 //!
-//! An outbox signs a fact again if its signature has expired. Readers must accept such *twins*
-//! instead of reporting a conflict.
+//! An outbox, the publisher's queue on disk, signs a message again if its signature has expired.
+//! Readers must accept such *twins* instead of reporting a conflict.
 
 use core::ops::RangeInclusive;
 

@@ -1,7 +1,9 @@
-//! The interface between a [`Station`] and an external log.
+//! The interface between a [`Station`] and an external log, through which several stations can
+//! store and serve the same publications.
 //!
-//! Stations on a *backbone* share one log per realm. A log is a sequence of opaque entries with
-//! consecutive numbers. The crate `tidings-nats` keeps these logs in NATS JetStream.
+//! The external store is called a *backbone*, and has one log per realm (a namespace of topics). A
+//! log is a sequence of opaque entries with consecutive numbers. The crate `tidings-nats` keeps
+//! these logs in NATS JetStream.
 //!
 //! A driver for another store enables [`StationConfig::backbone`], carries out each [`Request`] of
 //! [`Station::poll_backbone`], and passes the results to [`Station::handle_backbone`]. It also

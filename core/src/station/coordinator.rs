@@ -1,19 +1,21 @@
-//! The station itself. It owns the parts, and passes the results of one to the next.
+//! `Station`, the server that relays publications, as a state machine without I/O. Its state is
+//! divided into *parts* that do not know each other, so it passes the results of one to the next.
 //!
 //! This file creates the station, accepts and ends links, and shuts down. However a link ends,
 //! `stop_link` removes its subscriptions and its waits from the parts. The link's handle stays
 //! until the driver reports that the transport is down. A protocol error or a timeout ends only
 //! that link, and the operator gets a diagnostic. At `limits.links`, the station refuses
-//! connections, except for a few that it reserves for a trusted realm's issuers and distributors. A
-//! draining station refuses new work, and closes each link once its output is written, or after
-//! `DRAIN_TIMEOUT`.
+//! connections, except for a few that it reserves for the nodes that sign a trusted realm's
+//! membership records or hand out its keys. A draining station refuses new work, and closes each
+//! link once its output is written, or after `DRAIN_TIMEOUT`.
 //!
 //! The submodules continue `impl Station`. `input` dispatches frames, and `timers` dispatches
 //! deadlines. `publish`, `anycast` and `subscribe` follow one request from top to bottom, and
 //! `transmit` serves a link. `waiting` decides whether a publication waits. `backbone` is the
-//! driver's side of the external logs and the relay, and `exchange` reads and serves kept logs
-//! between peers. `access` applies the operator's rules, and `refusals` describes what was refused.
-//! `crowds`, `logs`, `mesh`, `presence`, `realms` and `records` connect the part of the same name.
+//! driver's side of the external logs and the relay, and `exchange` reads and serves kept
+//! (persistent) logs between peer stations. `access` applies the operator's rules, and `refusals`
+//! describes what was refused. `crowds`, `logs`, `mesh`, `presence`, `realms` and `records` connect
+//! the part of the same name.
 
 mod access;
 mod anycast;

@@ -6,9 +6,9 @@
 //! there is no such user, the station refuses the new one. Either subscriber gets
 //! `too_many_subscriptions`.
 //!
-//! A *user* is a node, or all holders of passes that have the same inviter and name. A web page
-//! draws a new key for each node that it opens. If it fails to close them, only the name in their
-//! passes shows that they belong together.
+//! A *user* is a node, or all holders of *passes* (short-lived permissions to read) that have the
+//! same signer and name. A web page draws a new key for each node that it opens. If it fails to
+//! close them, only the name in their passes shows that they belong together.
 
 use sha2::{Digest, Sha256};
 

@@ -1,14 +1,16 @@
-//! The state of one subscription that is the same for every kind of log.
+//! `Cursor`, a station's state for one subscription, as far as it is the same whether the
+//! publications come from memory, from disk or from a shared log.
 //!
-//! A `Cursor` holds the subscriber's request, its credit, and the frames that the station still
-//! owes it. The log holds the place at which it reads. A cursor sends nothing until the station has
-//! answered `subscribed`. Without credit it is *starved*, and its events stay in the log. A *paced*
-//! subscription, which is one that uses credit, gets `caught_up` once: after it has first reached
-//! the end of the log, and after a `progress` has stated that position.
+//! A cursor holds the subscriber's request, its *credit* (how much the station may still send), and
+//! the frames that the station still owes it. The log holds the place at which it reads. A cursor
+//! sends nothing until the station has answered `subscribed`. Without credit it is *starved*, and
+//! its events stay in the log. A *paced* subscription, which is one that uses credit, gets
+//! `caught_up` once: after it has first reached the end of the log, and after a `progress` has
+//! stated that position.
 //!
-//! A *hole* is a time for which a peer's publications may be missing. The cursor reports its holes
-//! with the next `progress`. It merges those of one peer, so a blocked link cannot make the list
-//! grow.
+//! A *hole* is a time for which another station's publications may be missing. The cursor reports
+//! its holes with the next `progress`. It merges those of one station, so a blocked link cannot
+//! make the list grow.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

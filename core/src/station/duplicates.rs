@@ -1,20 +1,22 @@
-//! Recognises publications that the station has already admitted.
+//! Recognises publications that the station has already accepted, or *admitted*, so that it does
+//! not deliver them twice.
 //!
 //! Copies are normal, because publishers resend, and because they send to several stations of a
-//! mesh. The table has an entry for each admitted publication, found by its signature or its hash.
-//! `Station::verify` lists the exceptions, such as the publications for a backbone's log. The entry
-//! also holds the number of subscribers, so that the station can answer a copy as it answered the
-//! original. Only a verified publication changes the table.
+//! mesh (cluster). The table has an entry for each admitted publication, found by its signature or
+//! its hash. `Station::verify` lists the exceptions, such as the publications for a log that
+//! stations share. The entry also holds the number of subscribers, so that the station can answer a
+//! copy as it answered the original. Only a verified publication changes the table.
 //!
 //! An entry normally stays until its publication expires. It is evicted early only if the range of
-//! admitted numbers of its sequence still keeps copies out:
+//! admitted numbers of its sequence (one publisher's run on one topic) still keeps copies out:
 //!
 //! - Above a quarter of its capacity, the table evicts entries that lie far behind in their
 //!   sequence. Fast streams therefore never fill it.
 //! - A full table also evicts entries in a contiguous range of numbers.
 //!
 //! If no entry can be evicted, or if a publication's own entry may have been, the station refuses
-//! the publication as `dedup_full`. It makes an exception for the entries of a peer's kept log.
+//! the publication as `dedup_full`. It makes an exception for the entries of another station's
+//! persistent log.
 
 use alloc::string::String;
 use core::num::NonZeroU64;

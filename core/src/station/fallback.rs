@@ -1,14 +1,15 @@
-//! Tracks where publications need single signatures, because a reader lacks the capability `batch`.
+//! Tracks the filters whose publications must be signed one by one, because a subscriber lacks the
+//! capability `batch` and so cannot verify a signature that covers a whole batch.
 //!
 //! A station cannot sign a publication again. It therefore *turns back* a batch-signed publication
 //! that such a reader wants, and the publisher returns it with a single signature.
 //!
 //! A filter has a *need* while it has such a reader, and for `LINGER` afterwards, so that the
 //! reader can resume. If more than `limits.topics` needs linger, the oldest ends early. The station
-//! passes each change on to its peers. If a peer still forwards a batch-signed publication, it
-//! cannot be turned back, and the reader must skip it. Up to `limits.ring_items` of those are
-//! remembered as *missed*, so that a singly signed copy is delivered instead of being dropped as a
-//! duplicate.
+//! passes each change on to its *peers*, the stations that forward to it. If a peer still forwards
+//! a batch-signed publication, it cannot be turned back, and the reader must skip it. Up to
+//! `limits.ring_items` of those are remembered as *missed*, so that a singly signed copy is
+//! delivered instead of being dropped as a duplicate.
 
 use super::types::{FilterKey, LINGER};
 use crate::api::limits::StationLimits;

@@ -1,10 +1,11 @@
-//! The links of a station: their connections, their output queues and the driver's actions.
+//! The table of a station's *links*, its connections to nodes and to other stations, with their
+//! limits, their output queues and the actions for the driver that does the I/O.
 //!
 //! `Connections`, which the client uses too, handles handshakes, framing and keepalive. `Links`
 //! adds what a station knows about each link: its subscriptions, its unanswered publications, and
-//! what it has to send. Answers go first, then queued anycast, then all other events. Those are not
-//! queued here, but read from their log or feed when the driver can write. A `Ready` action
-//! announces new output.
+//! what it has to send. Answers go first, then queued anycast (publications for only one
+//! subscriber), then all other publications. Those are not queued here, but read from their log or
+//! feed when the driver can write. A `Ready` action announces new output.
 //!
 //! At a link's limit on publications, subscriptions or anycast, a check returns a `Rejection`, and
 //! the link stays up. A timeout, or a request id that does not increase, gives a `LinkError`. The

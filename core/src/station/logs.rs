@@ -1,4 +1,5 @@
-//! The log of each realm: rings in memory, the station's own store, or a log that stations share.
+//! Holds the log of each realm (a namespace of topics): ring buffers in memory, the station's own
+//! disk, or a *backbone*, which is an external log that stations share.
 //!
 //! A station stores each publication once, in the log of its realm. Live delivery, a slow
 //! subscriber and a replay are then the same operation: a *cursor*, which is one subscription,

@@ -1,4 +1,8 @@
-//! Decides which derived key periods a distributor hands out (WIRE.md section 13.5).
+//! Decides which group keys a distributor hands out when it derives them from a secret (WIRE.md
+//! section 13.5).
+//!
+//! A distributor is the node from which members fetch, or *pull*, the keys that encrypt a group of
+//! topics. Each key serves for one *period*, whose length is the *rotation*.
 //!
 //! A secret yields the key of any time, so only the clock keeps future keys back. A clock that is
 //! ahead reveals keys that will really be used. This module limits how many, and notices it later.

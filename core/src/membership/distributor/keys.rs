@@ -1,5 +1,6 @@
 //! Creates, rotates and wipes the random keys of a distributor that has no secret to derive them.
 //!
+//! A distributor is the node from which members fetch the keys that encrypt a *group* of topics.
 //! Each group has a series of *periods* with one key each. Groups and periods are created only when
 //! a member asks for the current key. From the last third of a period on, the answer also has the
 //! next one. After its period, a key is served for `OPENS_MS`, or for `keep_ms` as history.

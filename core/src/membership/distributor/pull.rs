@@ -1,4 +1,10 @@
-//! The body of a member's call to a distributor (WIRE.md section 13.4).
+//! Encodes and decodes a *pull*: a member's request for the keys that encrypt a group of topics
+//! (WIRE.md section 13.4).
+//!
+//! The member sends it as the body of a call to the *distributor*, the node that hands out those
+//! keys. It names the group and the wanted key, and carries the member's grants (signed
+//! permissions). This file also names the distributor's two procedures, for live keys and for
+//! history.
 
 use alloc::format;
 use alloc::string::String;

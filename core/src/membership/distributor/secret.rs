@@ -1,4 +1,8 @@
-//! A secret from which a distributor derives its keys (WIRE.md section 13.5).
+//! A secret from which a distributor derives the encryption keys that it hands out to members
+//! (WIRE.md section 13.5).
+//!
+//! The secret yields the key of each group of topics for any period of time. Distributors that
+//! share it therefore hand out the same keys, and lose none in a restart.
 
 use alloc::boxed::Box;
 use core::fmt;

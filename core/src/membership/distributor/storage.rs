@@ -1,4 +1,5 @@
-//! Defers a distributor's answers until the driver has stored their keys.
+//! Defers the answers of a distributor, the node that hands out encryption keys, until the driver
+//! has stored the keys in those answers.
 //!
 //! A random key that was handed out and then lost in a crash would leave facts that other members
 //! cannot decrypt. So each change of the keys raises a *revision*, and an answer waits here until
@@ -6,7 +7,7 @@
 //!
 //! A distributor without a store defers nothing. With one, an answer waits for as long as the
 //! driver does not confirm its snapshot. Once `MAX_DEFERRED` answers wait, the distributor refuses
-//! the pulls that would have to wait, with `NoDistributor`.
+//! the key requests that would have to wait, with `NoDistributor`.
 
 use alloc::vec::Vec;
 use core::fmt;

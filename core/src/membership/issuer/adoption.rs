@@ -1,11 +1,13 @@
-//! Copies a key's own records from a station into its list, which is called *adopting* them.
+//! Copies the membership records that a key has signed from a station into that key's local list,
+//! which is called *adopting* them.
 //!
 //! The *list* is the driver's store of what the key has signed. It can lack records if another host
 //! has the same key, or if it was restored from a backup.
 //!
-//! A record does not say whether it is *lasting*, which means that the renewal should extend it. A
-//! wrong guess would turn a guest into a member, or let a member lapse. So `evidence` consults the
-//! entry that is already listed, and then the node's term, which does say so.
+//! A record does not say whether it is *lasting*, which means that the periodic renewal should
+//! extend it before it expires. A wrong guess would turn a temporary guest into a member, or let a
+//! member lapse. So `evidence` consults the entry that is already listed, and then the node's
+//! *term* (its membership history), which does say so.
 
 use alloc::vec::Vec;
 

@@ -1,9 +1,11 @@
-//! Chooses the records that a round of the renewal need not send.
+//! Remembers which membership records the stations already hold, so that the periodic renewal need
+//! not send all of them in every round.
 //!
-//! The renewal extends a key's records, and sends those that a station may lack. A record is
-//! *confirmed* once the stations are known to hold it, and later rounds skip it. However, another
-//! host with the same key may have replaced it since. So each round forgets up to `REPEATS`
-//! confirmations in turn, and sends those records again. A station refuses any that is outdated.
+//! The renewal extends the records that a key has signed before they expire, and sends those that a
+//! station may lack. A record is *confirmed* once the stations are known to hold it, and later
+//! rounds skip it. However, another host with the same key may have replaced it since. So each
+//! round forgets up to `REPEATS` confirmations in turn, and sends those records again. A station
+//! refuses any that is outdated.
 
 use alloc::vec::Vec;
 

@@ -1,7 +1,11 @@
-//! Extends or repeats listed records on the operator's order, however old they are.
+//! Extends or resends membership records at the operator's request, however old they are.
 //!
-//! These records keep their versions, so they override no tombstone and no guest's membership. If a
-//! station has one of those, that enters the list instead.
+//! The records come from the *list*, the driver's store of what a key has signed. The operator
+//! needs this for a record that is too old for the automatic renewal, or after an interrupted
+//! admission.
+//!
+//! These records keep their versions, so they override no tombstone (revocation) and no guest's
+//! time-limited membership. If a station has one of those, that enters the list instead.
 
 use alloc::vec;
 use alloc::vec::Vec;

@@ -1,8 +1,10 @@
-//! One entry of a key's *list*, which is the driver's store of what that key has signed.
+//! One entry of a key's *list*, the driver's store of the membership records that the key has
+//! signed. The issuer reads the list to know who has access and what to renew.
 //!
 //! The list has the latest record about each subject, such as a member or a delegation. Beside the
-//! record, an entry notes whether the renewal extends it, as it does for a member but not for a
-//! guest. Drivers add entries with `merge`, so an older record cannot replace a newer one.
+//! record, an entry notes whether the periodic renewal extends it before it expires, as it does for
+//! a member but not for a temporary guest. Drivers add entries with `merge`, so an older record
+//! cannot replace a newer one.
 
 use alloc::collections::BTreeMap;
 

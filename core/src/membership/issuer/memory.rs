@@ -1,4 +1,7 @@
-//! An issuer's list in memory, for the test bed and the simulator.
+//! An in-memory `List`, the store of the membership records that an issuer has signed.
+//!
+//! It lets the test bed and the simulator run an issuer without files, and can simulate a full
+//! disk.
 
 use alloc::vec::Vec;
 use core::cell::{Cell, RefCell};

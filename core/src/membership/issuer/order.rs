@@ -1,13 +1,15 @@
 //! Carries out an *order*: an operator's admissions, delegations or revocations.
 //!
-//! `Issuer::order` signs one record for each subject, with a version above the one in the key's
-//! *list*, which is the driver's store of what the key has signed. `Pending::send` then submits the
-//! records to the stations, followed by the members' terms. If a station holds a newer record,
-//! called a *successor*, the issuer signs once more with a version above it.
+//! `Issuer::order` signs one membership record for each subject, with a version above the one in
+//! the key's *list*, which is the driver's store of what the key has signed. `Pending::send` then
+//! submits the records to the stations, followed by the members' *terms*, which record when each
+//! was a member. If a station holds a newer record, called a *successor*, the issuer signs once
+//! more with a version above it.
 //!
-//! An order that only revokes is listed before it is sent, so that the renewal stops extending the
-//! old records even if no station answers. It is sent even if the list cannot be saved. For other
-//! orders, `Delivery` says when they are listed. The `Report` has the stations' answers.
+//! An order that only revokes is listed before it is sent, so that the periodic renewal stops
+//! extending the old records even if no station answers. It is sent even if the list cannot be
+//! saved. For other orders, `Delivery` says when they are listed. The `Report` has the stations'
+//! answers.
 
 use alloc::vec;
 use alloc::vec::Vec;

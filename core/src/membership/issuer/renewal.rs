@@ -1,14 +1,16 @@
-//! Extends a key's records and terms before they expire, and restores any that a station has lost.
+//! Extends the membership records that a key has signed before they expire, and restores any that a
+//! station has lost. That includes *terms*, which record when a node was a member.
 //!
 //! The driver runs the renewal in *rounds*. Each round reads the key's *list*, which is the
 //! driver's store of what the key has signed, and signs the renewable records again that have
 //! passed a third of their life. It then sends each unexpired record that the stations are not
 //! known to hold. After a new link that means all of them, because the station may have restarted.
 //!
-//! A renewed record keeps its version unless it was dated in the future, so it yields to a later
-//! order from another host. If a station fails to store a record, the driver gets that answer, and
-//! the next round tries again. A term is renewed for as long as it records a theft or reaches the
-//! *horizon*, which is the time before which the realm has no facts.
+//! A renewed record keeps its version unless it was dated in the future, so it yields to an
+//! operator's later admission or revocation from another host. If a station fails to store a
+//! record, the driver gets that answer, and the next round tries again. A term is renewed for as
+//! long as it records the theft of a key or reaches the *horizon*, which is the time before which
+//! the realm has no publications.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -1,7 +1,8 @@
-//! The timing of the renewal, which extends a key's records before they expire.
+//! The timing of the renewal, which signs membership records again before they expire, so that
+//! members keep their access.
 //!
 //! The driver runs the renewal in *rounds*, and `Schedule` tells it how long to pause between two
-//! of them. Within a round, `is_due` selects the records and terms to sign again.
+//! of them. Within a round, `is_due` selects the records to sign again.
 
 use crate::code::RecordRefusal;
 use crate::record::{Record, Subject};

@@ -1,9 +1,10 @@
-//! Submits records, and finds out why a station has refused one as outdated.
+//! Submits signed membership records to the stations, and finds out why a station has refused one
+//! as outdated.
 //!
 //! A station answers `Superseded` if it holds a newer record about the same subject. `submit` then
-//! looks that record up, which is called the *successor*. An operator's order goes on to override
-//! the successor. The renewal calls `offer` instead, which yields to the successor and adopts it
-//! into the key's list of what it has signed.
+//! looks that record up, which is called the *successor*. An operator's admission or revocation
+//! goes on to override the successor. The periodic renewal of records calls `offer` instead, which
+//! yields to the successor and adopts it into the key's list of what it has signed.
 
 use alloc::vec::Vec;
 

@@ -1,9 +1,11 @@
-//! Updates the terms of the nodes that an operator's order admits or revokes.
+//! Updates the membership history, or *term*, of each node that an operator's order admits or
+//! revokes.
 //!
-//! A term is the record of when a node was a member, and of whether its key was stolen. An order
-//! creates a `TermChange` before it signs anything, which reads the terms from the key's *list*,
-//! the driver's store of what the key has signed. Before an admission is sent, the stations' terms
-//! are merged in too. If either source shows a theft, the admission fails with `Refusal::Stolen`.
+//! A term is the record of when a node was a member, and of whether its key was stolen. Subscribers
+//! check the publishers of old publications against it. An order creates a `TermChange` before it
+//! signs anything, which reads the terms from the key's *list*, the driver's store of what the key
+//! has signed. Before an admission is sent, the stations' terms are merged in too. If either source
+//! shows a theft, the admission fails with `Refusal::Stolen`.
 //!
 //! A revocation goes on even if the terms cannot be read or saved, and the order's report then has
 //! that error.

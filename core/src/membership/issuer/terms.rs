@@ -1,4 +1,8 @@
-//! Keeps the terms of a realm's key in its list and at the stations.
+//! Signs, stores and submits *terms*, the records of when each node was a member of a realm.
+//!
+//! Subscribers need terms to check the publishers of old publications, and the issuer needs them to
+//! refuse a stolen key. The issuer keeps them at the stations and in its *list*, the driver's store
+//! of what the realm's key has signed.
 //!
 //! [`TermDraft`] has the rules for one term. A station replaces a term with any later one, so no
 //! term goes out before it is merged with the one that the stations hold.

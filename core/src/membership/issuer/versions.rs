@@ -1,8 +1,10 @@
-//! Keeps the versions of orders apart from those of repairs.
+//! Chooses the version of a membership record, so that an operator's *order* (an admission or a
+//! revocation) outranks automatic repairs of earlier records.
 //!
-//! The version of an order is normally its time. A record or a term that a wrong clock has dated in
-//! the future would outrank its own renewal, so the renewal *repairs* it with the next version.
-//! Hosts may repair a record and its term many times, and neither may then overtake a later order.
+//! The version of an order is normally its time. A record that a wrong clock has dated in the
+//! future would outrank its own renewal, so the periodic renewal *repairs* it with the next
+//! version. Hosts may repair a record and its term (the node's membership history) many times, and
+//! neither may then overtake a later order.
 
 use crate::WallMs;
 use crate::record::{Record, Statement};

@@ -1,6 +1,9 @@
-//! Key periods, and validation of a distributor's answer (WIRE.md section 6.2).
+//! Defines key *periods*, and validates those in an answer from the distributor, the node that
+//! hands out a group's encryption keys (WIRE.md section 6.2).
 //!
-//! The distributor's wall clock may differ by up to five minutes.
+//! A period is one key with the times at which it may encrypt and decrypt. A member checks each
+//! answer so that a faulty distributor or clock cannot make it use a key at the wrong time. The
+//! distributor's wall clock may differ by up to five minutes.
 
 use core::fmt;
 

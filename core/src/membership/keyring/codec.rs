@@ -1,4 +1,8 @@
-//! Encoding of key requests and answers (WIRE.md section 6.2). The caller encrypts and sends them.
+//! Encodes and decodes a member's request for the encryption keys of a group of topics, and the
+//! answer of the distributor, the node that hands them out (WIRE.md section 6.2).
+//!
+//! Both sides use this file, so that they agree on the format. The caller encrypts and sends the
+//! bytes.
 
 use super::{KeyPeriod, KeySelector, KeysFault, MOST_PERIODS};
 use crate::base::time::WallMs;

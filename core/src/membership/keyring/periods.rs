@@ -1,4 +1,5 @@
-//! The keys that a keyring holds, one for each key period, in up to 65,535 slots.
+//! The table in which a member's keyring holds the encryption keys of one group of topics, in up to
+//! 65,535 slots. The group's key changes regularly, so there is one key for each *period* of time.
 //!
 //! A key encrypts until `publish_until`, and decrypts until `accept_until` plus the allowed clock
 //! skew. Both ends are also fixed on the monotonic clock when the key arrives, so setting the wall

@@ -1,8 +1,10 @@
-//! The keyring's methods for a client that pulls the keys from a distributor itself.
+//! Lets a client adjust when its keyring, which holds the encryption keys of a group of topics,
+//! requests keys.
 //!
-//! A *pull* is a call to the distributor. Such a client knows more than the keyring's own schedule
-//! does, for example that facts are waiting for a key, or that nobody needs the keys at present.
-//! With these methods it brings requests forward, gives them more time or suspends them.
+//! These methods serve a client that *pulls* the keys itself, by calling the node that distributes
+//! them. Such a client knows more than the keyring's own schedule does, for example that received
+//! publications are waiting for a key, or that nobody needs the keys at present. With these methods
+//! it brings requests forward, gives them more time or suspends them.
 
 use super::requests::RequestStatus;
 use super::{HeapKeyring, KeyPeriod, KeySelector, PULL_PATIENCE, Wanted};

@@ -1,9 +1,11 @@
-//! Decides when a keyring requests its group's current key.
+//! Decides when a member's keyring requests the current encryption key of its group of topics from
+//! the distributor, the node that hands out keys.
 //!
-//! A member should have the next key before the present period ends. So each answer schedules the
-//! next request at a random time in the last third of the newest period, which also spreads the
-//! members' requests. It is at least `shortest_wait` away, in case the distributor does not have
-//! the next key yet. At most one request is pending.
+//! Each key encrypts for one *period* of time, and a member should have the next key before the
+//! present period ends. So each answer schedules the next request at a random time in the last
+//! third of the newest period, which also spreads the members' requests. It is at least
+//! `shortest_wait` away, in case the distributor does not have the next key yet. At most one
+//! request is pending.
 //!
 //! After a failure, the next request follows a growing backoff, and `failed` has the reason until
 //! one succeeds. A request that reaches its deadline fails as `NoDistributor`. During a *rest*,

@@ -1,10 +1,11 @@
-//! A keyring's requests for the keys that received publications name, but that it does not hold.
+//! Tracks and limits a keyring's requests for the decryption keys that received publications name,
+//! but that it does not hold.
 //!
-//! A publisher can invent key ids, and each would make every subscriber call the distributor. So
-//! each publisher has a quota of `PULLS_PER_PUBLISHER` requests per rotation of the group's key. A
-//! request that brings a key does not count, if the keyring has room for that key. Nor does a
-//! request for history. If the distributor answers that a period is unknown or has expired, the
-//! slot caches that for up to `REMEMBERED`.
+//! A publisher can invent key ids, and each would make every subscriber call the distributor, the
+//! node that hands out keys. So each publisher has a quota of `PULLS_PER_PUBLISHER` requests per
+//! rotation of the group's key. A request that brings a key does not count, if the keyring has room
+//! for that key. Nor does a request for history. If the distributor answers that a key is unknown
+//! or has expired, the slot caches that for up to `REMEMBERED`.
 //!
 //! The table has a fixed size, and a new request never evicts one that is pending or still counts
 //! towards a quota. Without room or quota, the publication waits if a pending request may free

@@ -1,4 +1,8 @@
-//! Timing of key refreshes and retries.
+//! Computes when a member requests the next encryption key of a group of topics, and how long it
+//! waits after a failed request.
+//!
+//! The next key should arrive before the current one stops encrypting. The times have random
+//! jitter, so that the members do not all call the key distributor at once.
 
 use super::KeyPeriod;
 use crate::base::time::{Duration, WallMs};

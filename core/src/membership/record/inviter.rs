@@ -1,7 +1,8 @@
 //! The permission that lets a member sign *passes*, with which non-members can read for a short
 //! time (WIRE.md section 16.1).
 //!
-//! It is a part of the member's term, and limits the filters that the member may pass on.
+//! It is a part of the member's *term*, the signed record of its membership, and limits the topic
+//! filters that the member may pass on.
 
 use alloc::string::String;
 use alloc::vec::Vec;

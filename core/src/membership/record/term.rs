@@ -1,7 +1,7 @@
 //! A *term*: the record of when a node was a member, and under which name (WIRE.md section 12.4).
 //!
-//! Readers use it to check that a publisher was a member at the date of a fact, even if it has left
-//! since.
+//! Subscribers use it to check that a publisher was a member at the date of a publication, even if
+//! it has left since.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -1,13 +1,13 @@
-//! Updates a node's term after an admission or a revocation, and merges two versions of a term
-//! (WIRE.md section 12.4).
+//! Updates a node's *term*, its membership history, after an admission or a revocation, and merges
+//! two versions of a term (WIRE.md section 12.4).
 //!
 //! A term says when a node was a member, as a sorted list of *spans* of time. The time between two
 //! spans is a *pause*. A term is *lasting* if its issuer renews the membership, so that the last
 //! span still grows. A version also serves as a time: that of the latest admission or revocation.
 //!
-//! The issuer calls `reflect` for the member records and tombstones that it signs. Several hosts
-//! may have its key, so it calls `merge` to combine their terms. Beyond `MAX_SPANS`, the spans
-//! around the shortest pauses are joined.
+//! The issuer calls `reflect` for the member records and tombstones (revocations) that it signs.
+//! Several hosts may have its key, so it calls `merge` to combine their terms. Beyond `MAX_SPANS`,
+//! the spans around the shortest pauses are joined.
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,8 @@
-//! A subscription's positions in the format of WIRE.md section 11, without an allocator.
+//! Encodes and decodes a *checkpoint*, the record of how far a subscription has read, so that an
+//! embedded node can resume after a reboot.
+//!
+//! The format is that of WIRE.md section 11, and the code needs no allocator. A checkpoint has the
+//! position at the station, and that in each *lane* (one publisher on one topic).
 //!
 //! Canonical CBOR fixes the order of the keys, so the reader expects them in that order.
 

@@ -1,5 +1,6 @@
-//! The events that an embedded node returns when it is polled: tasks for its driver, and facts,
-//! notices and outcomes for the application.
+//! The events that an embedded node returns when it is polled: tasks for its driver, such as
+//! dialling, and for the application the received publications (*facts*), notices of possible
+//! losses, and the outcomes of its own publications.
 
 use core::convert::Infallible;
 use core::fmt;

@@ -1,7 +1,8 @@
-//! The one sealed group that an embedded node can join, with a `Keyring` in fixed arrays.
+//! Holds the keys of the one sealed (encrypted) group of topics that an embedded node can join, in
+//! a `Keyring` with fixed arrays.
 //!
 //! The node asks here whether a topic belongs to the group, and has payloads decrypted. It does not
-//! call a distributor: the keyring's requests reach the application as `Event::KeysWanted`. A
+//! fetch keys itself: the keyring's requests reach the application as `Event::KeysWanted`. A
 //! publication waits while its key is requested, and becomes `Notice::Unopened` if that fails.
 //! Joining another group wipes the keys of the first.
 

@@ -1,5 +1,5 @@
-//! Formats an embedded node's events for `defmt`, the logger of microcontrollers. A fact's payload
-//! stays out of the log.
+//! Formats an embedded node's events for `defmt`, the logger of microcontrollers. A publication's
+//! payload stays out of the log.
 
 use defmt::{Debug2Format, Display2Format, Format, Formatter, write};
 

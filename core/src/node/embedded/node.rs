@@ -1,8 +1,10 @@
-//! The public methods of the embedded node, which coordinate its parts.
+//! `Node`, the client for microcontrollers that needs no allocator. Its public methods are here,
+//! and coordinate its parts.
 //!
 //! `Connection` has the link, and each `Subscription` its request and position. `Inbox` orders the
 //! received publications, `Numbering` and `Window` follow the node's own, and `Group` has the keys.
-//! `node/receive.rs` handles incoming frames, and `node/sleep.rs` checkpoints.
+//! `node/receive.rs` handles incoming frames, and `node/sleep.rs` saves and restores read
+//! positions.
 //!
 //! The output buffer holds one frame. So the parts remember what they have to send, and `flush`
 //! picks the next frame when the buffer is free: first the link's own, then a subscription's, then

@@ -1,6 +1,7 @@
 //! Numbers and signs the publications of an embedded node.
 //!
-//! Each topic counts from 1 within an epoch, which comes from the wall clock and exceeds all
+//! Subscribers detect losses and copies by these numbers. Each topic counts from 1 within an
+//! *epoch*, which tells the node's runs apart. The epoch comes from the wall clock and exceeds all
 //! earlier ones that the node knows of. `next_number` only proposes a number, and `commit` uses it
 //! up, so a refused publication leaves no hole. If the device stores its epoch, a new one is
 //! refused with `EpochNotKept` until it is stored, so that a reboot cannot reuse a number. Topics

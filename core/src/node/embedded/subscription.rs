@@ -1,13 +1,14 @@
-//! One subscription of an embedded node: its request to the station, its position and its notices.
+//! Keeps one subscription of an embedded node going across lost links. It holds the request to the
+//! station, the position up to which it has read, and the *notices* that report possible losses.
 //!
 //! A subscription outlives the links. On each new one it sends a `subscribe` with its position, and
 //! `Continuity` decides from the answer whether the application gets `Resumed` or `Gap`. It is
 //! *carried* while the station serves it. The publications themselves go to the `Inbox`.
 //!
 //! After a refusal, it asks again with a backoff, and gives a notice if the reason is new. If it
-//! has asked for history and the station does not keep the realm, it asks again at once without
-//! history. If the station does not answer, or later sends neither events nor `progress` before the
-//! deadline, `handle_timeout` makes the node end the link.
+//! has asked for history and the station does not store the realm on disk, it asks again at once
+//! without history. If the station does not answer, or later sends neither events nor `progress`
+//! before the deadline, `handle_timeout` makes the node end the link.
 
 use heapless::Deque;
 

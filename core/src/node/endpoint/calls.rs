@@ -1,4 +1,8 @@
-//! An endpoint's methods for calling other nodes, and for serving their calls.
+//! An endpoint's methods for request and reply: calling the procedures of other nodes, and serving
+//! their calls.
+//!
+//! An `Endpoint` is a complete client without I/O, so these methods never block. The application
+//! polls for replies and requests.
 
 use alloc::vec::Vec;
 

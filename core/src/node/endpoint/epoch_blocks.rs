@@ -1,4 +1,8 @@
-//! Blocks of epochs, which never overlap among the runs and processes of one key.
+//! Chooses the next block of epochs that a publisher reserves.
+//!
+//! An *epoch* is a number near the wall time that tells a publisher's runs apart. If two runs used
+//! the same one, subscribers would drop new publications as copies. So the blocks never overlap
+//! among the runs and processes of one key.
 
 use crate::WallMs;
 

@@ -1,4 +1,5 @@
-//! Asks the driver to store a block of epochs before the client uses it.
+//! Asks the driver to store a block of *epochs*, the numbers that tell a publisher's runs apart,
+//! before the client publishes with them.
 //!
 //! Subscribers order a key's runs by their epochs, which come from the wall clock. The stored bound
 //! keeps them rising when the clock goes back. One request is open at a time, so an older bound

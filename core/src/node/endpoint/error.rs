@@ -1,4 +1,5 @@
-//! Why a call of an endpoint, or a submission, has failed.
+//! The error that an `Endpoint`, a complete client without I/O, returns when it cannot start,
+//! publish or subscribe, with its messages for the user.
 
 use core::fmt;
 

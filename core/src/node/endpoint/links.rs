@@ -1,6 +1,10 @@
-//! The pump with its stations' addresses, their TLS sessions and the request for epochs.
+//! The part of an `Endpoint` that connects to stations: it has the driver dial their addresses,
+//! times the dials and starts TLS.
 //!
-//! This is all that C and JavaScript use of an endpoint, so it never names readers or submissions.
+//! It wraps the *pump*, which is the client with its link buffers. It also holds the request to
+//! store *epochs*, the numbers that tell a publisher's runs apart. This part is all that C and
+//! JavaScript use of an endpoint, so it never names the endpoint's readers or its queue of
+//! publications.
 
 use alloc::vec::Vec;
 use core::net::IpAddr;

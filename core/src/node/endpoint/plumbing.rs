@@ -1,4 +1,8 @@
-//! The calls of an endpoint for C and JavaScript, whose released interfaces have their own shape.
+//! Lower-level methods of an `Endpoint`, the complete client without I/O, for the C and JavaScript
+//! bindings.
+//!
+//! Their released interfaces do not fit the single loop of `Endpoint::poll`. `Plumbing` lets them
+//! publish and read through the inner client, and poll for events, output and timers separately.
 
 use super::requests::needs_resolver;
 use super::{Endpoint, Error, Reservation, Step};

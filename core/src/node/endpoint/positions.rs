@@ -1,14 +1,16 @@
-//! Brings the commits of readers to the driver's store.
+//! Decides when an endpoint asks its driver to save each reader's *position*, so that a later run
+//! can resume there. A *reader* is a subscription, and its position says how far the application
+//! has *committed*, or marked as processed, what it has received.
 //!
 //! A position is first saved when a station has accepted its reader, because a crash before the
 //! first commit would otherwise lose what has arrived since. Later saves follow the core's
 //! `SavePace`, and the last one comes when the reader ends. Each reader has one open request, so an
 //! older position never replaces a newer one. A failed save is repeated, except for the last.
 //!
-//! Each position is wrapped with its reader's realm and filter. If a reader starts with a gap
-//! because its position was for other topics, nothing is saved until the application has had that
-//! notice. A crash would otherwise leave a position with the new filter, and the gap would never
-//! come.
+//! Each position is wrapped with its reader's realm and filter. If a reader starts with a gap (a
+//! notice of possible loss) because its position was for other topics, nothing is saved until the
+//! application has had that notice. A crash would otherwise leave a position with the new filter,
+//! and the gap would never come.
 
 use alloc::vec::Vec;
 

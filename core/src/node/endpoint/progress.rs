@@ -1,10 +1,11 @@
-//! Decides when a wait for a station has stalled.
+//! Decides when a publisher's wait for a station to accept its publications has stalled, so that a
+//! driver gives up on a dead station but not on a slow link.
 //!
-//! Each completed stage of connecting and of pulling a key restarts the wait once. A stage counts
-//! again only after a fact was accepted, so a link that keeps failing cannot prolong the wait.
-//! There are two exceptions, after each of which the wait starts afresh: the first link that ends
-//! while it owes answers, and the first that stalls in a transfer, because the next has a longer
-//! timeout.
+//! Each completed stage of connecting and of fetching an encryption key restarts the wait once. A
+//! stage counts again only after a publication was accepted, so a link that keeps failing cannot
+//! prolong the wait. There are two exceptions, after each of which the wait starts afresh: the
+//! first link that ends while it owes answers, and the first that stalls in a transfer, because the
+//! next has a longer timeout.
 //!
 //! A host that refuses or never answers gets little time. A lookup of its name, and a host that has
 //! answered at all, get what a timeout has after it has grown once.

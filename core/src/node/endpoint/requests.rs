@@ -1,4 +1,9 @@
-//! What a node must have before it makes a request.
+//! Checks that tell an endpoint or a driver what a node needs before it subscribes or publishes, so
+//! that it can refuse a request that would not work, or join the right groups.
+//!
+//! `needs_resolver` says whether a subscription needs outside help to tell which publishers are
+//! members. `coverage` says how much of a filter lies in an encrypted group of topics, for which
+//! the node needs that group's keys.
 
 use alloc::format;
 

@@ -1,4 +1,5 @@
-//! Holds submissions while the client lacks keys, room or a stored epoch.
+//! Queues *submissions*, the publications passed to `Endpoint::submit`, while the client lacks
+//! encryption keys, room or a stored epoch (the number that tells its runs apart).
 //!
 //! A driver's `submit` blocks for those, which a caller inside its own loop cannot do. So a short
 //! queue waits in its place, by the same rules. Submissions reach the client in order, and each

@@ -1,4 +1,6 @@
-//! What an endpoint starts from.
+//! The settings from which a program creates an `Endpoint`, a complete client without I/O: its
+//! signing key, the addresses and ids of its stations, the encrypted groups of topics to join, and
+//! its timeouts.
 
 use alloc::boxed::Box;
 use alloc::string::{String, ToString};

@@ -1,4 +1,8 @@
-//! What an endpoint asks of its driver.
+//! `Step`, the instruction that `Endpoint::poll` returns to its *driver*, the code that owns the
+//! sockets and clocks.
+//!
+//! An endpoint is a complete client, but does no I/O. So it asks the driver to dial, write, store
+//! or sleep, and hands it received items and the results of publishing.
 
 use alloc::vec::Vec;
 

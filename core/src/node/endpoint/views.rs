@@ -1,4 +1,8 @@
-//! An endpoint's methods for views of the newest facts and of presence.
+//! An endpoint's methods to open, poll and close *views*, which are tables that the client keeps up
+//! to date for the application.
+//!
+//! One kind holds the newest publication of each topic in a kept (persistent) realm. The other
+//! shows *presence*: which members are connected.
 
 use super::plumbing::Plumbing;
 use super::waits::expect_waiting_calls;

@@ -1,5 +1,8 @@
-//! How long a publication and `finish` wait, and for what. The drivers' waiting calls share these
-//! rules with `Endpoint`.
+//! Decides what a publication that the client cannot take yet may wait for, such as encryption keys
+//! or room, and for how long. It also limits how long `finish` waits for the stations' last
+//! answers.
+//!
+//! The drivers' waiting calls share these rules with `Endpoint`, so that all of them give up alike.
 
 use super::progress::is_advancing;
 use crate::code::UnopenedReason;

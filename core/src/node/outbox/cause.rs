@@ -1,4 +1,5 @@
-//! Why a fact in the outbox is not sent, with the messages that a driver reports.
+//! The reasons why a *row*, a message in the publisher's disk queue (*outbox*), is not sent, with
+//! the texts that a driver reports.
 //!
 //! After a `Cause`, the topic's rows stay in their queue, and the sender tries again. An
 //! `Unsendable` row leaves its queue for good, so that the rows behind it can go on.

@@ -1,4 +1,5 @@
-//! The backoff for those topics of an outbox whose oldest row could not be sent.
+//! The backoff for a topic in the publisher's disk queue (*outbox*) whose oldest message (*row*)
+//! could not be sent.
 //!
 //! Signing and syncing a whole backlog for each retry would be wasted work while a station refuses
 //! the topic. So the sender *holds* the topic's queue, and after a pause tries only its oldest row,

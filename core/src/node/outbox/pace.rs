@@ -1,9 +1,10 @@
-//! Limits the rows that an outbox's sender signs to what the link will carry soon.
+//! Limits how many messages (*rows*) from the publisher's disk queue (*outbox*) are signed at a
+//! time, to what the link will carry soon.
 //!
-//! A signature starts to expire when it is made. On a slow link, a full window would expire in
-//! transit, and every other topic and every key pull would wait behind it. So the rows in transit
-//! may exceed what the stations have lately accepted only by a fixed amount. On a fast link, that
-//! doubles the budget with each round trip.
+//! A signature starts to expire when it is made. On a slow link, a large backlog would expire in
+//! transit, and every other topic and every request for encryption keys would wait behind it. So
+//! the rows in transit may exceed what the stations have lately accepted only by a fixed amount. On
+//! a fast link, that doubles the budget with each round trip.
 //!
 //! When the budget is used up, the sender loads no further rows, and they stay on the disk. If the
 //! stations accept nothing, the budget falls back to `LEAST_BYTES`.

@@ -1,7 +1,8 @@
 //! What a [`Sender`](super::Sender) asks of its store.
 //!
-//! The store is the outbox on disk, with one queue of rows for each topic. The sender does no I/O,
-//! so the driver carries out each `Request`, and passes the `Answer` back before it gets the next.
+//! The store is the *outbox*, in which a publisher's messages wait on disk until a station accepts
+//! them. It has one queue of messages, or *rows*, for each topic. The sender does no I/O, so the
+//! driver carries out each `Request`, and passes the `Answer` back before it gets the next.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;

@@ -1,9 +1,10 @@
-//! Sends the facts that wait in an outbox, and removes them once a station has accepted them.
+//! Sends the messages that wait in a publisher's disk queue (*outbox*), and removes them once a
+//! station has accepted them.
 //!
-//! The store has a queue of rows for each topic. The sender goes through the queues in *rounds*,
-//! and loads a bounded *window* of rows into memory. It does no I/O, but gives the driver one
-//! `Request` at a time. Each signature is synced before it is sent, so that a process that starts
-//! after a crash cannot sign a conflicting publication with the same number.
+//! The store has a queue of messages, or *rows*, for each topic. The sender goes through the queues
+//! in *rounds*, and loads a bounded *window* of rows into memory. It does no I/O, but gives the
+//! driver one `Request` at a time. Each signature is synced before it is sent, so that a process
+//! that starts after a crash cannot sign a conflicting publication with the same number.
 //!
 //! ```text
 //! Find ─► Load ─► sign ─► Commit, with a sync ─► the client sends ─► Commit removes the row

@@ -1,4 +1,6 @@
-//! The rows of one topic that an outbox's sender has in memory, from loading to their outcome.
+//! Follows one topic's messages (*rows*) from the publisher's disk queue (*outbox*) while the
+//! sender has them in memory, from loading to the station's answer. It decides which rows may leave
+//! the disk.
 //!
 //! The sender calls `prepare`, `handle_signed`, `send` and `handle_settled` in turn, which move
 //! each row through `State`. What the store must change is collected in a `Commit`.

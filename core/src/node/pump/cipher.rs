@@ -1,4 +1,5 @@
-//! The encryption between a link and its socket.
+//! The interface through which a *pump*, a client with its link buffers, encrypts a connection
+//! without depending on one TLS implementation.
 //!
 //! The module `tls` implements `Cipher`. A pump's transport wraps it in `Secured`, which holds the
 //! TLS records until the socket takes them. The link counts plaintext, so `Secured` converts each

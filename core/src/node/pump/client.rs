@@ -1,4 +1,5 @@
-//! A client with the buffers of its links, behind one `poll`.
+//! `Pump`, a client with the buffers of its links. Its one `poll` tells the driver, the code that
+//! owns the sockets, what to do next.
 //!
 //! A driver of a bare `Client` must follow the rules in the parent module. `Pump` follows them for
 //! it, and hands out one `Step` at a time. It keeps at most one `Transport` for each station. When

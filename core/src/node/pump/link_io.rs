@@ -1,10 +1,10 @@
 //! The buffers between a socket and a [`Client`] or [`Station`].
 //!
-//! A socket reads and writes arbitrary pieces, while the machines take and produce whole frames.
-//! `LinkIo` keeps the input that the machine has not consumed. It gathers many outgoing frames into
-//! one write, without copying large bodies, and takes no further output until that write is
-//! complete. The backlog of a slow socket therefore stays in the machine, where its limits apply.
-//! After a pause or an error, `may_read` tells the driver to stop reading.
+//! A socket reads and writes arbitrary pieces, while those two state machines take and produce
+//! whole frames. `LinkIo` keeps the input that the machine has not consumed. It gathers many
+//! outgoing frames into one write, without copying large bodies, and takes no further output until
+//! that write is complete. The backlog of a slow socket therefore stays in the machine, where its
+//! limits apply. After a pause or an error, `may_read` tells the driver to stop reading.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,5 @@
-//! A pump's `poll` and its parts. `Endpoint` calls the parts, and adds steps between them.
+//! Decides what the driver of a *pump*, a client with its link buffers, must do next. The pump's
+//! `poll` is split into parts here, so that `Endpoint` can call them and add steps between them.
 //!
 //! `next` is the pump's scheduler. It runs the timers, and then takes the first work that it finds,
 //! in this order: the client's actions, transports that have finished closing, output, items for

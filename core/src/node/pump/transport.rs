@@ -1,4 +1,5 @@
-//! A pump's connection to one station, from its TLS handshake to its last write.
+//! One connection of a *pump* (a client with its link buffers) to a station, from its TLS handshake
+//! to its last write.
 //!
 //! To the client, a dial lasts until the handshake has ended, and only then is there a link. So
 //! each transport ends in exactly one report: a failed dial with its reason, or a link that is

@@ -1,5 +1,8 @@
-//! How long a reader that ends after the history waits for publications that its station has yet to
-//! copy from a peer.
+//! Chooses how long a reader that ends after the stored history waits for publications that its
+//! station has yet to copy from a *peer*, another station.
+//!
+//! The wait is short, so that an absent peer does not hold the reader up. It is longer while bytes
+//! still arrive on a distant link, because the publications may be among them.
 
 use crate::rules::patience::{PATIENCE, PEER_PATIENCE};
 use crate::{Client, Duration};

@@ -1,7 +1,9 @@
-//! When a driver saves a reader's position without being asked.
+//! Decides how often a driver automatically saves a reader's *position*, the record of how far it
+//! has read, from which it resumes after a restart.
 //!
-//! A position grows with the number of sequences that the reader follows. Larger positions are
-//! saved less often, which limits the load on the disk, but repeats more facts after a crash.
+//! A position grows with the number of publishers and topics that the reader follows. Larger
+//! positions are saved less often, which limits the load on the disk, but repeats more publications
+//! after a crash.
 
 use crate::Duration;
 use crate::wire::PositionsLayout;

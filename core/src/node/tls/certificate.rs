@@ -1,7 +1,8 @@
 //! The self-signed certificate that carries a station's key (WIRE.md section 8.1).
 //!
-//! A dialler reads only the key. So every other part is a constant, and the certificate is a
-//! template in DER (RFC 5280) with places for the key and the signature.
+//! It serves a client whose TLS library offers no raw public keys. Such a client reads only the
+//! key. So every other part is a constant, and the certificate is a template in DER (RFC 5280) with
+//! places for the key and the signature.
 
 use alloc::vec;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The encoding of call messages and of a reply's plaintext.
+//! Encodes and decodes the messages of a *call* (request and reply), and the plaintext of a reply.
 //!
 //! A call is a request from one node, the *caller*, to another, the *target*. Each of its messages
 //! is a CBOR map in the payload of a publication. A caller that lacks the target's public key sends

@@ -1,7 +1,9 @@
-//! A map for message ids that are inserted in ascending order.
+//! A map for the message ids of an in-process topic. They are inserted in ascending order, so a
+//! sorted queue can stand in for a tree or a hash table.
 //!
-//! A `Group` keeps its leases in one, and the `Tracker` its open receipts and their deadlines. The
-//! map has no size limit, so they enforce `max_unacked` and `max_in_flight` themselves.
+//! A `Group` keeps its leases (the messages that workers have yet to acknowledge) in one, and the
+//! `Tracker` its open receipts (the outcomes that publishers wait for) and their deadlines. The map
+//! has no size limit, so they enforce `max_unacked` and `max_in_flight` themselves.
 
 use alloc::collections::VecDeque;
 

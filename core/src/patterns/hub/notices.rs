@@ -1,4 +1,5 @@
-//! Holds the notices that a subscriber of an in-process topic has not read yet.
+//! Holds the *notices*, such as a report of missed messages, that a subscriber of an in-process
+//! topic has not read yet.
 //!
 //! They are kept apart from the messages, so that they do not count towards a queue's capacity.
 

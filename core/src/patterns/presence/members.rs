@@ -1,4 +1,5 @@
-//! The members that a view shows, and the changes that the application has yet to take.
+//! The table of members in a presence view, which shows who is connected, and the changes to it
+//! that the application has yet to take.
 //!
 //! A changed member is only marked, so an application that takes no changes costs no memory beyond
 //! the members. Removals come first, so that a program which lists members by name never removes a

@@ -1,4 +1,5 @@
-//! What one station has told a view, and the request through which the view follows it.
+//! Asks one station which members are connected, and holds its answers, the *claims*. A presence
+//! view has one such *source* for each station, and combines their claims.
 //!
 //! A source has at most one open request, which has no deadline, because a station answers only
 //! when something has changed. A new list replaces the claims only when it is complete. The claims

@@ -1,4 +1,5 @@
-//! What a view of presence gives to the application.
+//! The types in which a presence view tells the application who is connected: a member and its
+//! state, a change of the view, and the reason why a station sends no list of members.
 
 use alloc::string::String;
 use core::fmt;

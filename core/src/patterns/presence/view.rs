@@ -1,7 +1,8 @@
-//! Combines the claims of a node's stations into one state for each member.
+//! `View`, which shows an application who is connected. Each station knows only its own links, so
+//! the view combines what all of a node's stations report into one state for each member.
 //!
-//! A member is online while any station has a link of it, and during the grace after that link's
-//! end. It is unknown if a station that had it no longer answers, unless another station has
+//! A member is online while any station has a link of it, and during the grace period after that
+//! link's end. It is unknown if a station that had it no longer answers, unless another station has
 //! seen it leave since. Only otherwise is it offline.
 //!
 //! One station's list alone would show the members of the others as offline. So after the first

@@ -1,14 +1,15 @@
-//! Makes a publisher's tallies, which are the signed lists of the numbers that it has sent.
+//! Makes a publisher's *tallies*: signed lists of the sequence numbers that it has sent, with which
+//! readers prove that they have missed nothing.
 //!
-//! A *book* collects the numbers that have left the outbox and that no tally has listed yet. When
-//! the interval has passed, the list has reached `RANGE_BYTES` or the outbox closes, `cut` turns
-//! them into tallies, each of which names the one before it. An outbox stores a book for each
-//! realm. It changes the book in the transaction that removes a row, signs one or stores a tally,
-//! so the book is right after any crash.
+//! A *book* collects the numbers that have left the outbox (the publisher's queue on disk) and that
+//! no tally has listed yet. When the interval has passed, the list has reached `RANGE_BYTES` or the
+//! outbox closes, `cut` turns them into tallies, each of which names the one before it. An outbox
+//! stores a book for each realm. It changes the book in the transaction that removes a message,
+//! signs one or stores a tally, so the book is right after any crash.
 //!
-//! A loss at the publisher must fail the readers' proofs too. So the book also lists facts that
-//! left the outbox unsent. If their numbers are unknown, it names a fact or a tally that does not
-//! exist, which readers then report as missing.
+//! A loss at the publisher must fail the readers' proofs too. So the book also lists messages that
+//! left the outbox unsent. If their numbers are unknown, it names a message or a tally that does
+//! not exist, which readers then report as missing.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -1,9 +1,11 @@
-//! Checks one publisher's tallies against the facts that a reader has had.
+//! Proves that a reader has missed nothing from one publisher, by checking the publications
+//! (*facts*) that it has had against that publisher's *tallies*.
 //!
-//! Each tally lists the numbers that were sent, and names the tally before it, so the tallies form
-//! a *chain*. The result is a `Proof`: the span of time in which the reader has every fact. Tallies
-//! and facts may arrive in any order. Numbers or earlier tallies that a tally names and the reader
-//! lacks are a *debt*, which is *paid* when they arrive. The proof advances only without debts.
+//! Each tally is a signed list of the sequence numbers that were sent, and names the tally before
+//! it, so the tallies form a *chain*. The result is a `Proof`: the span of time in which the reader
+//! has every fact. Tallies and facts may arrive in any order. Numbers or earlier tallies that a
+//! tally names and the reader lacks are a *debt*, which is *paid* when they arrive. The proof
+//! advances only without debts.
 //!
 //! The `Checker` reviews the chain, which gives its debts up at the second review or at a final
 //! one. The start of the proof then moves to the date of the debt's tally. The reader gets

@@ -1,5 +1,6 @@
-//! Judges the tallies of one realm against the facts that a reader has had. Subscriptions and the
-//! check of an export both use it.
+//! Finds out whether a reader has missed anything in one realm. It checks the publications
+//! (*facts*) that the reader has had against the *tallies*, each publisher's signed lists of what
+//! it has sent. Subscriptions and the check of an export both use it.
 //!
 //! The checker keeps a `Chain` for each publisher, and collects their notices. A chain's *debts*
 //! are the facts and tallies that its publisher has listed and the reader still lacks. Before a

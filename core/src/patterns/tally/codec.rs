@@ -1,4 +1,5 @@
-//! Encodes and decodes a tally, the publisher's signed list of what it has sent, as CBOR.
+//! Encodes and decodes a *tally* as CBOR. A tally is a publisher's signed list of what it has sent,
+//! with which readers prove that they have missed nothing.
 //!
 //! The stored state of publishers and readers uses the same helpers for ids, numbers and times.
 

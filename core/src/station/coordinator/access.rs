@@ -1,10 +1,11 @@
-//! Enforces the access decisions of `Records` on publications and on existing subscriptions.
+//! Enforces who may publish and who may stay subscribed at a station, and lets the operator replace
+//! the access rules while it runs. `Records` makes the decisions.
 //!
-//! A subscription can lose its permission when the rules, a membership or a pass change. The
+//! A subscription can lose its permission when the rules, a membership or a *pass* change. A pass
+//! is a short-lived permission to read, which a member (the *inviter*) signs for a non-member. The
 //! station then *reviews* it: it checks the access again, and sends `refused` if the check fails. A
-//! *holder* is a link that has shown a pass, with which an inviter lets a node read without a
-//! membership. Peers exchange a digest of their rules, but only so that the status can show a
-//! difference.
+//! *holder* is a link that has shown a pass. Peer stations exchange a digest of their rules, but
+//! only so that the status can show a difference.
 
 use alloc::vec::Vec;
 

@@ -3,11 +3,13 @@
 //! The candidates are the matching local subscriptions that accept anycast (*workers*), and the
 //! peer stations that have a subscriber. The station chooses among them in round-robin order, and
 //! skips those without room. If none has room, it refuses the publication as `queue_full`, in some
-//! cases after a short wait. An anycast from a peer goes only to a local worker. On a backbone, the
-//! driver first carries the publication to one of the stations, through the `Relay`.
+//! cases after a short wait. An anycast from a peer goes only to a local worker. On a backbone (a
+//! log that stations share), the driver first carries the publication to one of the stations,
+//! through the `Relay`.
 //!
-//! Calls travel as anycast too. If the target of a call is here but has no credit, the station
-//! holds the request in `flow/requests.rs` instead of refusing it, as long as there is room there.
+//! Calls (request and reply) travel as anycast too. If the target of a call is here but has no
+//! credit (flow control) left, the station holds the request in `flow/requests.rs` instead of
+//! refusing it, as long as there is room there.
 
 use alloc::vec::Vec;
 

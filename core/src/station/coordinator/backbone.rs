@@ -1,9 +1,11 @@
-//! The methods with which a driver connects a station to a backbone, such as NATS JetStream.
+//! The methods with which a driver connects a station to a *backbone*, an external log such as NATS
+//! JetStream through which several stations share their publications.
 //!
 //! The driver polls requests, carries them out, and passes the results back as events. Most events
-//! go to the external log of their realm, which returns effects for `apply`. Anycast is not stored:
-//! the `Relay` hands it to the driver, which offers it to a station through `accept_anycast` and
-//! then reports the result to the station that must answer the publisher.
+//! go to the external log of their realm, which returns effects for `apply`. An anycast, which is a
+//! publication for only one subscriber, is not stored: the `Relay` hands it to the driver, which
+//! offers it to a station through `accept_anycast` and then reports the result to the station that
+//! must answer the publisher.
 
 use alloc::vec::Vec;
 

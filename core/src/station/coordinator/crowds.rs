@@ -1,9 +1,10 @@
-//! Keeps one user from taking all the `subscribers_per_topic` places of a filter.
+//! Keeps one user from taking all the subscriptions that a station allows for a filter
+//! (`subscribers_per_topic`), by withdrawing one of them in favour of another user's.
 //!
 //! `subscribe.rs` calls `make_room_for_subscriber` before it checks that limit, and
 //! `count_subscriber` after it has added a subscription. A *user* is a node, or all holders of
-//! passes with the same inviter and name. The part `Crowds` keeps the counts and chooses the
-//! subscription to withdraw.
+//! passes (short-lived permissions to read) with the same signer and name. The part `Crowds` keeps
+//! the counts and chooses the subscription to withdraw.
 
 use super::Station;
 use crate::base::time::Now;

@@ -1,4 +1,6 @@
-//! Operations on a station that only this project's own drivers need.
+//! Operations on a station that only this project's own drivers (its I/O code) need. They delay
+//! handshakes while membership records load, pass on news of an external log, and query details
+//! such as whether a node serves its calls too slowly.
 //!
 //! They are free functions rather than methods of `Station`, so that they stay out of the public
 //! interface.

@@ -1,10 +1,10 @@
-//! Copies kept realms between peers: requests their logs, serves this station's, and admits
-//! entries.
+//! Copies kept (persistent) realms between peer stations, so that each has the whole history: it
+//! requests the peers' logs, serves this station's, and admits the received entries.
 //!
-//! The feed between two peers is in memory, so a restart or a long outage leaves a gap in it. For a
-//! kept realm, each station therefore subscribes to the other's log on disk, from the position that
-//! it has stored. If the peer cannot serve that log, the station falls back to the feed and reports
-//! `not_kept`.
+//! The *feed*, the live stream between two peers, is in memory, so a restart or a long outage
+//! leaves a gap in it. For a kept realm, each station therefore subscribes to the other's log on
+//! disk, from the position that it has stored. If the peer cannot serve that log, the station falls
+//! back to the feed and reports `not_kept`.
 //!
 //! A peer's entry is verified and deduplicated before it is appended. While the local log must
 //! first commit earlier entries, the link pauses. A refused entry is reported to the operator and

@@ -1,10 +1,12 @@
-//! Splits a link's input into frames and dispatches them.
+//! Splits the bytes that a station receives on a link into frames, and dispatches them to their
+//! handlers.
 //!
 //! The first frames go to the handshake. Later ones are dispatched by their type, and by whether a
 //! node or a peer station has sent them. A frame leaves the driver's buffer only after it is
 //! handled, or after `Flow` has taken a copy of a waiting publication. If it must wait in the
 //! buffer, the link pauses, and the driver passes the same bytes in again later. A protocol error
-//! ends the link, but a frame of an unknown type only becomes a dead letter.
+//! ends the link, but a frame of an unknown type only becomes a dead letter, which the operator can
+//! inspect.
 //!
 //! A *run frame* packs several frames of one type. The connection remembers how many of them are
 //! handled, so that a pause in the middle repeats none.

@@ -1,12 +1,12 @@
 //! Connects a station to its logs: appends publications, exchanges requests with the driver's
 //! stores, and acts on the results.
 //!
-//! In memory, a topic gets a ring with the first publication that a filter wants. At
-//! `limits.topics`, the station tries to close other rings, and otherwise refuses the publication
-//! as `topics_full`. A *durable* log, on disk or on a backbone, takes every topic but can refuse at
-//! its size or a quota. It learns only later whether an entry is stored, and it cannot call the
-//! other parts. It therefore returns `Effect`s, which `apply` turns into answers, wake-ups and
-//! diagnostics.
+//! In memory, a topic gets a ring buffer of recent publications with the first publication that a
+//! filter wants. At `limits.topics`, the station tries to close other rings, and otherwise refuses
+//! the publication as `topics_full`. A *durable* log, on disk or on a backbone (an external log
+//! that stations share), takes every topic but can refuse at its size or a quota. It learns only
+//! later whether an entry is stored, and it cannot call the other parts. It therefore returns
+//! `Effect`s, which `apply` turns into answers, wake-ups and diagnostics.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,5 @@
-//! Connects the mesh to the other parts: adds and removes peers, and handles their links and
+//! Connects a station to its *mesh*, the other stations (*peers*) with which it exchanges
+//! publications, much like a NATS cluster. It adds and removes peers, and handles their links and
 //! frames.
 //!
 //! A station *claims* its subscribers' filters at each peer, and the peer sends the matching

@@ -1,5 +1,5 @@
-//! Answers the nodes that watch which members are connected, and updates `Presence` when links or
-//! records change.
+//! Tells the nodes that watch a realm's *presence*, and the operator, which members are connected
+//! to this station. It updates the table `Presence` when links or membership records change.
 //!
 //! The station checks a watcher's access when a request arrives, before it sends a page, and
 //! whenever it reviews that node's subscriptions. A watcher that has lost its access therefore does

@@ -1,4 +1,4 @@
-//! The path of a publication through a station:
+//! Checks, verifies, routes and answers each publication that a station receives. This is its path:
 //!
 //! ```text
 //! check ─► fence? ─► obstacle? ─► copy? ─► verify ─► route ─► append ─► answer
@@ -8,17 +8,18 @@
 //! ```
 //!
 //! The functions stand in that order. A peer's publication joins the path at the obstacle, and one
-//! of the station itself or of the relay at the check for a copy.
+//! of the station itself or of the relay (which carries anycast between stations) at the check for
+//! a copy.
 //!
 //! A publication that passes every step is *admitted*. One that meets an *obstacle*, such as a slow
 //! reader, waits in `Flow` and is checked again later. A copy is acknowledged but normally not
 //! appended again, so a publisher can safely resend. On a backbone, where stations share a log, it
 //! is appended, and the readers drop it. A refusal goes to the publisher and to the operator.
 //!
-//! The station *turns back* a batch-signed publication if a reader needs it with a single
-//! signature. The publisher then sends the publication again. One with the capability `resend` does
-//! that after a temporary refusal too. Until the publication returns, a *fence* sends the later
-//! ones of its sequence back too, so that they stay in order.
+//! The station *turns back* a publication that shares one signature with a batch if a reader needs
+//! it with a single signature. The publisher then sends the publication again. One with the
+//! capability `resend` does that after a temporary refusal too. Until the publication returns, a
+//! *fence* sends the later ones of its sequence back too, so that they stay in order.
 
 use super::Station;
 use super::submission::{Checked, Destination, Submission};

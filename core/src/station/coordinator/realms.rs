@@ -1,7 +1,9 @@
-//! The methods with which an operator's program inspects and pins the realms of a station.
+//! The methods with which an operator's program inspects a station's *realms* (namespaces of
+//! topics): which are open, which topics they have, and how much disk they need. It can also pin a
+//! realm.
 //!
-//! A realm is normally *open* only while it has a filter, subscribed or lingering. A *pinned* realm
-//! stays open without one.
+//! A realm is normally *open* only while it has a filter that is subscribed, or that lingers so
+//! that its last subscriber can resume. A *pinned* realm stays open without one.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

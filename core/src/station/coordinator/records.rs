@@ -1,4 +1,6 @@
-//! Connects the record store to the links, the subscriptions and the driver's storage.
+//! Lets a station accept, serve, share and store the membership records from which it decides who
+//! has access. It connects the record store to the links, the subscriptions and the driver's
+//! storage.
 //!
 //! Records are signed statements about membership. Nodes and peers submit them with `put_record`,
 //! nodes look them up with `find_records`, and the driver writes and restores them. After each

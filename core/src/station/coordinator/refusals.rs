@@ -1,8 +1,12 @@
-//! What the operator learns about refused publications and subscriptions, and about wrong clocks.
+//! Tells a station's operator which node is behind a refused publication or subscription, or has a
+//! wrong clock, and which publishers fill a log.
 //!
 //! A diagnostic has a code and a reason, but does not name a node. These methods store the node,
 //! its address and its topic in `Reports`, so that the driver can add them when it logs the
 //! diagnostic.
+//!
+//! After the station's own clock is corrected, this file also ends the links of the affected nodes,
+//! so that they reconnect and retry at once.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;

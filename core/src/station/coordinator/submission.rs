@@ -1,8 +1,9 @@
 //! `Submission`, the form that every publication has while the station checks and routes it.
 //!
 //! Publications from nodes, from peers and from the station itself all become a `Submission`, so
-//! that the steps of `publish.rs` share one lookup of the log, the ring and the *claimants*. Those
-//! are the peers that have asked for the topic. Routing then chooses a `Destination`.
+//! that the steps of `publish.rs` share one lookup of the log, the topic's ring buffer and the
+//! *claimants*. Those are the peer stations that have asked for the topic. Routing then chooses a
+//! `Destination`.
 
 use alloc::vec::Vec;
 

@@ -1,10 +1,11 @@
-//! How a subscription starts, resumes and ends.
+//! Starts, resumes and ends the subscriptions that a station serves.
 //!
 //! The station checks the filter, the node's access and the limits, and sends `refused` if a check
 //! fails. Otherwise it creates a *cursor*, its state for the subscription, and registers that with
 //! the parts. The realm's log then *attaches* the cursor: it chooses where reading begins, and
-//! whether a requested position can be resumed. In a mesh, the answer also waits a limited time for
-//! the peers to accept the filter. A cursor sends no event before its `subscribed`.
+//! whether a requested position can be resumed. In a mesh (a cluster of stations), the answer also
+//! waits a limited time for the peers to accept the filter. A cursor sends no event before its
+//! `subscribed`.
 //!
 //! A *paced* subscription limits what the station sends by granting credit. Every subscription ends
 //! in `handle_unsubscribe`, whether the node, the end of its link or the station causes that.

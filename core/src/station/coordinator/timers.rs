@@ -1,4 +1,5 @@
-//! Merges the deadlines of the parts, and dispatches the ones that are due.
+//! Merges the deadlines of a station's parts, such as its links and logs, and dispatches the ones
+//! that are due.
 //!
 //! The driver therefore needs only one timer for a station. The *sweep* frees expired entries in
 //! the tables that have no timer of their own. It stops once nothing is left to expire.

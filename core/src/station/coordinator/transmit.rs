@@ -1,10 +1,12 @@
-//! Produces the output of a link when the driver can write.
+//! Produces the bytes that a station sends on a link when the driver can write, and lets the link's
+//! subscriptions take turns.
 //!
-//! Apart from anycast, events are not queued for a link. A subscription with something to send is
-//! *woken*, which puts its cursor into the link's round robin. In its turn, the cursor encodes
-//! frames directly from its log. It leaves the round robin when it has nothing more, or no credit.
-//! On a peer's link, the feed goes before the cursors. Once the driver reports the write, the
-//! station retries the publishers that waited for these readers.
+//! Apart from anycast, which goes to only one subscriber, publications are not queued for a link. A
+//! subscription with something to send is *woken*, which puts its *cursor*, the station's state for
+//! it, into the link's round robin. In its turn, the cursor encodes frames directly from its log.
+//! It leaves the round robin when it has nothing more, or no credit (flow control). On a link to
+//! another station, the live feed of forwarded publications goes before the cursors. Once the
+//! driver reports the write, the station retries the publishers that waited for these readers.
 
 use alloc::vec::Vec;
 

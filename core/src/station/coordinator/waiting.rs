@@ -1,11 +1,12 @@
-//! Decides when a publication must wait at the station, where it is kept meanwhile, and when it is
-//! retried.
+//! Applies back-pressure to publishers: decides when a publication must wait at the station, where
+//! it is held meanwhile, and when it is retried.
 //!
 //! `obstacle` finds the reason to wait: a slow reader that would lose a publication, a log or a
-//! relay with too much unfinished work, or an anycast without a free subscriber. The part `Flow`
-//! records the wait. It sets a time limit, except on a wait for a log, the relay or a paced
-//! subscriber that still reads. A *queue* is the ring of a topic or the feed of a peer, and a
-//! *paced* subscriber is one that grants credit.
+//! relay with too much unfinished work, or an anycast (a publication for only one subscriber)
+//! without a free subscriber. The part `Flow` records the wait. It sets a time limit, except on a
+//! wait for a log, the relay or a paced subscriber that still reads. A *queue* is the ring buffer
+//! of a topic or the live feed to a peer station, and a *paced* subscriber is one that grants
+//! credit, which limits what the station may send it.
 //!
 //! If a node's link has the capability `credit`, the station *parks* the publication: it keeps a
 //! copy and reads on, because the credit that ends the wait may arrive on the same link. Otherwise,

@@ -1,11 +1,12 @@
 //! The state of one queue whose slow readers hold publishers up: its delayed answers, and whether
 //! it has stalled.
 //!
-//! `Flow` creates a `Congestion` when a topic's ring or a peer's feed first makes a publisher wait.
-//! Answers leave it in their original order, each after at most `MAX_DELAY`. At each deadline,
-//! `Flow` asks whether the queue has *stalled*, which means that a wait has reached its time limit.
-//! If so, it releases all publishers and lets the queue overflow, so that one reader cannot block
-//! them for long.
+//! `Flow` creates a `Congestion` when a *queue*, which is a topic's ring buffer or the feed to a
+//! peer station, first makes a publisher wait. The station then delays its answers to publishers,
+//! which slows them down. Answers leave the `Congestion` in their original order, each after at
+//! most `MAX_DELAY`. At each deadline, `Flow` asks whether the queue has *stalled*, which means
+//! that a wait has reached its time limit. If so, it releases all publishers and lets the queue
+//! overflow, so that one reader cannot block them for long.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

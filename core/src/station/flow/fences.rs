@@ -1,14 +1,14 @@
-//! Keeps a sequence in order while the station waits for the publisher to resend one of its
-//! publications.
+//! Keeps a publisher's publications on one topic (a *sequence*) in order while the station waits
+//! for the publisher to resend one of them.
 //!
-//! A station sends a publication back to get a single signature (WIRE.md section 9.7), or with a
-//! temporary refusal (section 9.9). Later publications are already in flight, and would overtake
-//! it. The station therefore *fences* that sequence on that link: it sends the later publications
-//! back too, until one of those that went back returns.
+//! A station sends a publication back to have it signed alone instead of in a batch (WIRE.md
+//! section 9.7), or with a temporary refusal (section 9.9). Later publications are already in
+//! flight, and would overtake it. The station therefore *fences* that sequence on that link: it
+//! sends the later publications back too, until one of those that went back returns.
 //!
-//! An outbox sends several epochs of a topic together. So on a link with the capability
-//! `slow_links`, a temporary refusal also fences the whole topic, in the order of epochs and
-//! numbers.
+//! An outbox, the publisher's queue on disk, sends the sequences of several runs (*epochs*) of a
+//! topic together. So on a link with the capability `slow_links`, a temporary refusal also fences
+//! the whole topic, in the order of epochs and numbers.
 //!
 //! A fence has no timeout, but it ends with its link. At `max_per_link`, a new fence replaces an
 //! arbitrary one without a report.

@@ -1,4 +1,5 @@
-//! Queues the requests of calls until their target grants credit (WIRE.md section 13.1).
+//! Queues the requests of calls (request and reply) at the station until the node that serves them,
+//! the *target*, grants credit to receive more (WIRE.md section 13.1).
 //!
 //! If the station refused requests for a busy target, every caller would retry and add to the
 //! overload. It therefore holds each request for up to its time to live.

@@ -1,4 +1,5 @@
-//! What the first unanswered publication of each link waits for.
+//! Records which links a station's flow control is holding up, and what the first unanswered
+//! publication of each waits for, so that the station can retry the right links when there is room.
 //!
 //! `Flow` looks a wait up by its link when the link is retried or ends, and by its cause when room
 //! appears. `Waiters` keeps both indexes in step, and orders the links of one cause by how long

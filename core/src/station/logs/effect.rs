@@ -1,4 +1,5 @@
-//! What a kept or external log asks the station's coordinator to do.
+//! `Effect`, what a log on disk or in an external store asks the station to do, such as answering a
+//! publisher once its publication is stored.
 //!
 //! A log cannot reach the links or the diagnostics. So when it handles a timeout or a result from
 //! the driver, it returns effects, which the coordinator carries out in order. An `Origin`

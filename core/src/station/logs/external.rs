@@ -1,4 +1,5 @@
-//! The log of one realm on a backbone, which several stations append to and read.
+//! Stores and serves the publications of one realm (a namespace of topics) on a *backbone*: an
+//! external log, such as NATS JetStream, that several stations append to and read.
 //!
 //! The driver appends entries and *follows* the log: it passes on each new entry, from any station.
 //! The newest one is the *head*. A publisher gets its answer only when the station reads its entry

@@ -1,4 +1,6 @@
-//! The operations that a station needs from the log of a realm.
+//! The traits through which a station uses the log of a realm (a namespace of topics), so that it
+//! needs no separate code for logs in memory, on its own disk (*kept*) and in a shared store
+//! (*external*).
 //!
 //! All three kinds of log implement `Log`, the reading side. For each subscription, or *cursor*,
 //! the station calls `attach` to get the answer to `subscribe`, then `start`, then `write` on each

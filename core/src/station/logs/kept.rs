@@ -1,18 +1,19 @@
-//! The log of one kept realm, in a store that only this station writes (WIRE.md section 9.11).
+//! Stores the publications of one kept (persistent) realm on the station's own disk, so that
+//! subscribers can replay them even after a restart (WIRE.md section 9.11).
 //!
-//! The driver owns the store. `KeptLog` gives it one request at a time through `poll_request`, and
-//! gets the result through `handle_event`. Commits and reads take turns, so neither starves the
-//! other. A publisher gets its answer, and subscribers get the entry, only after the commit. A
-//! subscription, or *cursor*, reads the newest entries from the *tail* in memory and fetches older
-//! ones in *pages*, so a slow subscriber never slows down a publisher.
+//! The driver owns the store, which only this station writes. `KeptLog` gives it one request at a
+//! time through `poll_request`, and gets the result through `handle_event`. Commits and reads take
+//! turns, so neither starves the other. A publisher gets its answer, and subscribers get the entry,
+//! only after the commit. A subscription, or *cursor*, reads the newest entries from the *tail* in
+//! memory and fetches older ones in *pages*, so a slow subscriber never slows down a publisher.
 //!
 //! After a failed commit, the log refuses publications but still serves its readers, and tries an
 //! empty commit every `RETRY_AFTER`. It repeats a failed read after the same wait, whereas a
 //! damaged entry gives its readers a gap. The operator gets a diagnostic in all three cases.
 //!
 //! `log` is where publications and cursors enter, `commit` stores, `readers` reads, and `sources`
-//! copies from peers. `timeline` explains all of the log's dates: stored times, folds, setbacks,
-//! horizons and floors.
+//! copies from other stations. `timeline` explains all of the log's dates: stored times, folds,
+//! setbacks, horizons and floors.
 
 mod appends;
 mod commit;

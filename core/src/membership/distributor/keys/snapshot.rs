@@ -1,4 +1,5 @@
-//! The stored form of a distributor's keys, in CBOR:
+//! Encodes and restores the state of a distributor, the node that hands out the encryption keys of
+//! topic groups, so that its keys survive a restart. The stored form is CBOR:
 //!
 //! ```text
 //! snapshot = [1, realm, [group, ...]] / [2, realm, keep_ms, [group, ...]]

@@ -1,4 +1,5 @@
-//! The path of incoming bytes through the embedded node, from top to bottom:
+//! Turns the bytes that an embedded node receives into verified, ordered and decrypted publications
+//! for the application. The file follows this path from top to bottom:
 //!
 //! ```text
 //! frame ─► position ─► match and sources ─► verify ─► copies and order ─► decrypt ─► event

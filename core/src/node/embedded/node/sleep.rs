@@ -1,4 +1,5 @@
-//! Saves a subscription's position, and resumes from it in a new node.
+//! Saves how far a subscription of an embedded node has read, and resumes from that position in a
+//! new node.
 //!
 //! A device can thus power down or reboot, and afterwards ask for what it has missed.
 

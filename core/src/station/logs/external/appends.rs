@@ -1,4 +1,5 @@
-//! The entries that a station has yet to read back from the log on a backbone.
+//! Holds the entries that a station appends to a *backbone*, a shared external log such as NATS
+//! JetStream, until it has read them back.
 //!
 //! A backbone can lose an entry that it has acknowledged. So `Appends` keeps each entry, with the
 //! publishers to answer, until `confirm` sees the same bytes in the log. It sends an entry again if

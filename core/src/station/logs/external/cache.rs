@@ -1,4 +1,5 @@
-//! The parts of one log that a station keeps in memory.
+//! Caches parts of a *backbone's* log, which is an external log that stations share, so that
+//! subscriptions need not each fetch every entry.
 //!
 //! All subscriptions of a realm on a backbone share this cache. Each holds a `Place`, which
 //! `advance` moves to the next matching publication. The cache drops its oldest contents at its
@@ -8,8 +9,8 @@
 //!
 //! The *tail* has the latest entries and ends at the *head*. A *page* has earlier entries that were
 //! read on request. A reader enters a page or the tail only at an entry that it already knows, so
-//! it cannot cross unnoticed into a log that was rewritten. The *summary* lets a reader skip
-//! the entries that have nothing for it.
+//! it cannot cross unnoticed into a log that was rewritten. The *summary*, an index of topics, lets
+//! a reader skip the entries that have nothing for it.
 
 use alloc::collections::VecDeque;
 

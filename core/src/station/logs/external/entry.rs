@@ -1,4 +1,5 @@
-//! The layout of a log entry, and its parsed form.
+//! Encodes and parses the entries in which stations store publications on a *backbone*, a shared
+//! external log such as NATS JetStream. An entry has this layout:
 //!
 //! ```text
 //! "TIDINGS" ‖ 01 ‖ writer (8) ‖ number (8) ‖ { length (4) ‖ publication }
@@ -14,7 +15,8 @@
 //! copies that retries, and publishers with several stations, put into the log.
 //!
 //! The type `RunId` serves for two values of 8 bytes here: the random id of a writer, and the hash
-//! of an entry, which a *checked position* carries in place of a run id.
+//! of an entry, which a subscriber's *checked position* carries so that any station can check where
+//! it resumes.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

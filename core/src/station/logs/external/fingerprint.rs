@@ -3,8 +3,9 @@
 //! If a filter matches a topic, the filter's fingerprint is among the topic's. A collision only
 //! makes a station assume a match, so the hash (FNV-1a) needs no key.
 //!
-//! An external log uses them where the names would take too much memory: for the topics in each
-//! block of its summary, and for those that did not fit its table of last values.
+//! A station uses them for an external log, such as NATS JetStream, where the names would take too
+//! much memory: for the topics in each block of its index, and for those that did not fit its table
+//! of each topic's newest publication.
 
 const BASIS: u32 = 0x811c_9dc5;
 const PRIME: u32 = 0x0100_0193;

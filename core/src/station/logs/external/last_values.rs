@@ -1,4 +1,5 @@
-//! The newest publication of each topic in an external log.
+//! Holds the newest publication of each topic in a *backbone's* log, which is an external log that
+//! stations share.
 //!
 //! A subscriber can ask to begin with these *last values*. A backbone has no index by topic, so
 //! `Scan` passes every entry to this table in memory. A later publication replaces its topic's

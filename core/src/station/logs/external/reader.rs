@@ -1,10 +1,11 @@
-//! The place of one accepted subscription in the log on a backbone, and the frames that it sends.
+//! Sends one subscription its publications from a *backbone*, an external log that stations share,
+//! and tracks how far it has read.
 //!
-//! A `Reader` first sends the last value of each topic, if the subscriber wants those. It then
-//! walks the shared cache, and sends the matching publications in log order, without the copies
-//! that it recognises. It sends only verified publications, because others can write to the
-//! backbone. `Stop` tells `Readers` why a turn has ended, for example because an entry must be
-//! fetched. A reader that has caught up holds no place until a new entry concerns it.
+//! A `Reader` first sends the last value (newest publication) of each topic, if the subscriber
+//! wants those. It then walks the shared cache, and sends the matching publications in log order,
+//! without the copies that it recognises. It sends only verified publications, because others can
+//! write to the backbone. `Stop` tells `Readers` why a turn has ended, for example because an entry
+//! must be fetched. A reader that has caught up holds no place until a new entry concerns it.
 //!
 //! If something that the subscriber is owed is missing, invalid, expired or too long, the reader
 //! sends `skipped` before the next event or `progress`, and continues. On a link with *checked

@@ -1,4 +1,5 @@
-//! The subscriptions, or *cursors*, of one log on a backbone, from their request until they read.
+//! Finds where each subscription, or *cursor*, starts in a *backbone's* log, which is an external
+//! log that stations share, and schedules the reads that the cursors need.
 //!
 //! A subscriber can come from another station that has read further than this one. So each cursor
 //! first waits until this station has appended an entry and read it back, or has found the log
@@ -8,9 +9,10 @@
 //! blocked cursors take turns to read the log.
 //!
 //! A *checked* position has the hash of its entry, and is valid at every station. Any other has
-//! this station's run id, and is valid only here, until a restart or a change of the log. If a
-//! resume fails, the outcome is `expired`, which the subscriber reports as a gap. A cursor with
-//! credit (a *paced* one) then gets what the log still has, and any other starts at `live`.
+//! this station's random *run id*, and is valid only here, until a restart or a change of the log.
+//! If a resume fails, the outcome is `expired`, which the subscriber reports as a gap. A cursor
+//! with flow control (a *paced* one) then gets what the log still has, and any other starts at
+//! `live`.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -1,5 +1,5 @@
-//! Restores each publisher's daily quota usage after a restart, by counting the entries in the
-//! backbone's log.
+//! Restores each publisher's daily quota usage after a station restarts, by counting the entries in
+//! the log on its *backbone*, an external store such as NATS JetStream.
 //!
 //! `Scan` reads a log with history once anyway, so this needs no read of its own and stores
 //! nothing. `ExternalLog` counts the entries that it follows, and `Recount` the earlier ones. The

@@ -1,4 +1,5 @@
-//! Checks the position of a returning subscriber, and counts what it has missed.
+//! Checks the position from which a returning subscriber wants to resume, and counts what it has
+//! missed, on a *backbone* (an external log that stations share).
 //!
 //! The answer to a resume says how many publications the replay has. On a backbone, finding that
 //! out can take several reads, so `Readers` calls `advance` after each, until it no longer returns

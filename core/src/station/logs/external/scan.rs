@@ -1,9 +1,10 @@
-//! Reads a log with history once from its start, and then follows it.
+//! Indexes the history in a *backbone's* log, which is an external log that stations share. It
+//! reads the log once from its start, and then follows the new entries.
 //!
-//! A backbone has no index by topic, so the station builds two in memory: the table of last values,
-//! and the cache's summary of which topics lie where. `Scan` adds each entry to both, once and in
-//! order. It requests pages until it reaches the newest entries in the cache, and subscribers that
-//! want last values wait until then.
+//! A backbone has no index by topic, so the station builds two in memory: the table of last values
+//! (each topic's newest publication), and the cache's summary of which topics lie where. `Scan`
+//! adds each entry to both, once and in order. It requests pages until it reaches the newest
+//! entries in the cache, and subscribers that want last values wait until then.
 //!
 //! If one of its reads brings nothing new, the scan jumps to the next cached entry instead of
 //! retrying. It marks the last values as incomplete, so that their subscribers get a gap. If the

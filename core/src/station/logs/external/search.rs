@@ -1,9 +1,10 @@
 //! Finds the first entry of an external log that was stored at or after a time, by bisection.
 //!
-//! A subscriber asks for history by time, but the station reads a backbone by entry number.
-//! `Search` keeps the wanted entry between two bounds, narrows them with everything in the cache,
-//! and names the number to read next. `Readers` calls `advance` again after each read. After a
-//! failed resume, the search also stops at the entry with the position's number.
+//! A subscriber asks for history by time, but the station reads such a log, for example in NATS
+//! JetStream, by entry number. `Search` keeps the wanted entry between two bounds, narrows them
+//! with everything in the cache, and names the number to read next. `Readers` calls `advance` again
+//! after each read. After a failed resume, the search also stops at the entry with the position's
+//! number.
 //!
 //! If a read fails, the search ends at its upper bound, and returns a loss for the subscriber. It
 //! also returns one if the log has removed entries that may lie in the requested time.

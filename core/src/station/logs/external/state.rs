@@ -1,4 +1,5 @@
-//! The limits and the size of a log on a backbone, as its driver reports them.
+//! The limits and the size of a log on a *backbone*, an external store such as NATS JetStream, as
+//! the station's driver reports them.
 //!
 //! `ExternalLog` shows them in the station's status. A report that ends with the newest known entry
 //! also proves that the backbone responds, so the station can append fewer of the empty entries,

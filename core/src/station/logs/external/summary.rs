@@ -1,5 +1,5 @@
-//! An index of which topics occur in each part of a backbone's log, so that a replay can skip the
-//! other parts.
+//! An index of which topics occur in each part of a *backbone's* log (an external log that stations
+//! share), so that a replay can skip the other parts.
 //!
 //! `Scan` adds every entry. A *block* is a range of consecutive entries, with short hashes of their
 //! topics. The blocks follow one another without a break, and the newest one still grows. A reader

@@ -1,7 +1,8 @@
 //! Reads a realm's history out of an external log, and writes one into it, without a station.
 //!
-//! Backups and uploads use this to move a history between a backbone and a kept log, as a series of
-//! `Piece`s. The caller does the I/O, and passes entries or pieces in order.
+//! Backups and uploads use this to move a history between a *backbone* (an external log, such as
+//! NATS JetStream) and a *kept* log (one on a station's disk), as a series of `Piece`s. The caller
+//! does the I/O, and passes entries or pieces in order.
 //!
 //! Bad input does not stop a transfer. `StreamReader` turns a missing number, a damaged entry or a
 //! false signature into a `Piece::Hole`. `StreamWriter` stores a hole as a *marker*, so the readers

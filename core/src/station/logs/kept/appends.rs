@@ -1,4 +1,5 @@
-//! The entries of a kept log that wait for a commit, and the publishers that wait for them.
+//! Batches the entries of a kept (persistent) log that wait for a *commit*, a durable write to the
+//! disk, and remembers the publishers that wait for an answer.
 //!
 //! One commit is in flight at a time. Everything that arrives meanwhile shares the next one, so
 //! many publications share one write to the disk. `Appends` gives the entries consecutive numbers,
@@ -7,7 +8,8 @@
 //!
 //! If a commit fails, `abandon` returns its entries and all later ones, and the numbering continues
 //! from the store's last entry. There is no limit here: `KeptLog` makes publishers wait when
-//! `open_bytes` is too high. `timeline.rs` explains holes and horizons.
+//! `open_bytes` is too high. `timeline.rs` explains *holes*, which mark possible losses, and
+//! *horizons*, the times up to which the log is complete.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

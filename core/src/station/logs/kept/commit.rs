@@ -1,9 +1,10 @@
-//! One commit of a kept log: what it stores, and what follows from its result.
+//! Builds each *commit*, or durable write, of a kept (persistent) log, and acts on its result.
 //!
 //! `begin_commit` puts the waiting entries, the limits of the retention and any changed state into
-//! one request. The state includes the station's place in each peer's log, so a crash cannot leave
-//! that place ahead of the entries. When the store confirms the commit, `end_commit` answers the
-//! publishers, wakes the readers and moves the entries to the tail in memory.
+//! one request. The state includes the station's place in each log that it copies from a peer
+//! station, so a crash cannot leave that place ahead of the entries. When the store confirms the
+//! commit, `end_commit` answers the publishers, wakes the readers and moves the entries to the tail
+//! in memory.
 //!
 //! If the commit fails, the log drops all uncommitted publications. It cannot be sure that none has
 //! reached the disk, so it closes their publishers' links instead of answering, and lets the

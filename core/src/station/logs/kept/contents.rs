@@ -1,8 +1,11 @@
-//! What a driver can learn from the bytes that a station has stored.
+//! Lets a driver or a tool read selected details from the bytes that a station has stored in a kept
+//! (persistent) log.
 //!
 //! A kept log's entries and state are opaque to its store, and their layout is private to
 //! `format.rs`. These methods of the public types in `store` decode the few things that a store or
-//! a tool needs, such as the last retention and the order of two publications.
+//! a tool needs, such as the last retention and the order of two publications. One method also
+//! builds the write which records that the station runs without storing this realm, so that later
+//! readers learn of the gap.
 
 use alloc::vec::Vec;
 

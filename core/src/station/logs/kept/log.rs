@@ -1,9 +1,11 @@
-//! A kept log as a [`DurableLog`] and a [`Log`]: how publications and cursors enter it.
+//! Implements [`DurableLog`] and [`Log`] for a kept (persistent) log, so that the station can
+//! append publications to it and serve subscriptions from it as with any other log.
 //!
 //! The station's coordinator calls these methods. `append` only queues a publication for the next
-//! commit, which answers its publisher. Publishers wait while too much is queued, and are refused
-//! while the store cannot write or has no room. `attach` passes a subscription, or *cursor*, to
-//! `Readers`, and returns `None` if its answer must wait for the store.
+//! commit (write to the disk), which answers its publisher. Publishers wait while too much is
+//! queued, and are refused while the store cannot write or has no room. `attach` passes a
+//! subscription, or *cursor*, to `Readers`, and returns `None` if its answer must wait for the
+//! store.
 
 use super::KeptLog;
 use super::format::LOST;

@@ -1,8 +1,10 @@
-//! The entries that one subscription has fetched from a kept log's store and not yet sent.
+//! Buffers the entries that one subscription has fetched from a kept (persistent) log on disk and
+//! not yet sent.
 //!
 //! A reader whose entries are not in memory fetches them a *page* at a time, and queues them here
-//! until its link and its credit allow them out. Damage and entries that the retention has removed
-//! take their place in the same queue, so the reader reports each loss in order.
+//! until its link and its credit (flow control) allow them out. Damage and entries that the
+//! retention has removed take their place in the same queue, so the reader reports each loss in
+//! order.
 //!
 //! A filtered page can be empty, so `through` records where the next read starts. Each page
 //! advances it by at least one, and entries that are out of order or out of range are ignored. A

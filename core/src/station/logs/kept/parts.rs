@@ -1,9 +1,10 @@
 //! Splits an entry's bytes into parts, so that the store can omit those that repeat the previous
 //! entry.
 //!
-//! A kept log's store packs consecutive entries into one row, and omits each part that equals that
-//! of the previous entry. The store does not know the wire format, so it calls `Entry::parts`. The
-//! parts always add up to the whole contents, so a poor cut costs only disk space.
+//! The store of a kept (persistent) log packs consecutive entries into one row, and omits each part
+//! that equals that of the previous entry. The store does not know the wire format, so it calls
+//! `Entry::parts`. The parts always add up to the whole contents, so a poor cut costs only disk
+//! space.
 
 use super::format::HEADER_BYTES;
 use crate::store::Entry;

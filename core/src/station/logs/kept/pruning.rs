@@ -1,4 +1,5 @@
-//! Applies the retention of a kept log: when entries must go, and when to warn the operator.
+//! Applies the retention of a kept (persistent) log, which is its limits on age and size. It
+//! decides when entries must go, and when to warn the operator.
 //!
 //! The store removes entries as part of a commit. `Pruning` gives `KeptLog` the limits for that
 //! commit, and the time at which the next one is due. At its size limit, a log either evicts its

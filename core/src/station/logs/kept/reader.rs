@@ -1,17 +1,19 @@
-//! The place of one accepted subscription in a kept log, and the frames that it sends.
+//! Sends one subscription its publications from a kept (persistent) log, and tracks how far it has
+//! read.
 //!
-//! A `Reader` sends the matching entries in the order of their numbers, as far as the credit and
-//! the output allow. It takes them from the log's *tail* in memory, or waits until `Readers` has
-//! fetched a *page* from the store. If the subscriber wants the last value of each topic, those
-//! come first, with the offset 0. A peer that copies the log gets every topic, but not the
-//! publications that this station has received from peers.
+//! A `Reader` sends the matching entries in the order of their numbers, as far as the subscriber's
+//! credit (flow control) and the output allow. It takes them from the log's *tail* in memory, or
+//! waits until `Readers` has fetched a *page* from the store. If the subscriber wants the last
+//! value (newest publication) of each topic, those come first, with the offset 0. A *peer* (another
+//! station) that copies the log gets every topic, but not the publications that this station has
+//! received from peers.
 //!
 //! The subscriber's position never passes a loss without a report. If an entry that it is owed is
 //! damaged, removed, expired or too long, the reader sends `skipped` before the next event or
 //! `progress`, and continues. It does the same for a *hole*, an entry which records that
 //! publications may be missing. A request for history is not owed what had expired at its *floor*
 //! (see `timeline.rs`). Where the entries of another start of the station begin, a `checkpoint`
-//! gives the subscriber their run id.
+//! gives the subscriber their *run id*, which identifies that start.
 
 use super::format::{Content, Kind, LOST, OWN, StoredPublication};
 use super::pages::{Fetched, Pages};

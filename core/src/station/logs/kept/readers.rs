@@ -1,4 +1,5 @@
-//! The subscriptions, or *cursors*, of one kept log, and their turns at the store.
+//! Holds the subscriptions, or *cursors*, of one kept (persistent) log, and shares the reads from
+//! the disk and the memory for their results fairly among them.
 //!
 //! A cursor is *starting* until its first entry is known, which may take a search in the store. It
 //! then gets its answer and a `Reader`, which needs the store again for each *page* of entries that

@@ -1,4 +1,5 @@
-//! Tells whether a subscriber's position still means the same entry of a kept log.
+//! Tells whether the position from which a subscriber resumes still means the same entry of a kept
+//! (persistent) log.
 //!
 //! A log can lose its newest entries, for example when an operator restores a backup, and then
 //! gives their numbers to other entries. So each start of the station draws a random *run id* for
@@ -6,8 +7,9 @@
 //! number of each id, and is stored with the log.
 //!
 //! A position in a lost part lies beyond the range of its id, or has an unknown id. Its resume
-//! therefore gives a gap, however far the log has grown since. So does a position whose id was
-//! forgotten, because the retention has removed its entries or the list has exceeded `MAX_IDS`.
+//! therefore gives a gap (a notice of possible loss), however far the log has grown since. So does
+//! a position whose id was forgotten, because the retention has removed its entries or the list has
+//! exceeded `MAX_IDS`.
 
 use alloc::vec::Vec;
 

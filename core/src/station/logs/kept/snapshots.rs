@@ -1,9 +1,11 @@
-//! Saves the daily counts of a kept log's publishers, and restores them at a start.
+//! Saves how many bytes each publisher has stored today in a kept (persistent) log, and restores
+//! those counts at a start, so that a restart does not reset the daily quotas.
 //!
-//! The entries already say who has stored what, so most commits write nothing more. Now and then,
-//! one carries a *snapshot* of the counts. A start reads that, and counts the entries after it. A
-//! snapshot is due when those would take long to read, or when the log has removed one of them. A
-//! crash right after that removal forgets the bytes of the entries that it has removed.
+//! The entries already say who has stored what, so most commits (writes to the disk) need no
+//! counts. Now and then, one carries a *snapshot* of the counts. A start reads that, and counts the
+//! entries after it. A snapshot is due when those would take long to read, or when the log has
+//! removed one of them. A crash right after that removal forgets the bytes of the entries that it
+//! has removed.
 //!
 //! If the snapshot is missing or damaged, a start counts the entries of the log's last day, up to
 //! `MAX_RECOUNT`. Whatever it cannot read only makes the counts too low.

@@ -1,19 +1,21 @@
-//! Tracks how far a kept log has copied the publications of each peer station (WIRE.md section
-//! 9.12).
+//! Tracks how far a kept (persistent) log has copied the publications of each peer station, so that
+//! the station can complete its history or report what is missing (WIRE.md section 9.12).
 //!
-//! If a peer keeps the realm too, the station subscribes to that peer's log. `Sources` holds the
-//! position in each such log, and stores it in the same commit as the entries. Copying therefore
-//! resumes without a loss after a restart, a lost link or a failed commit. For any other peer, the
-//! station falls back to the *feed*, the live stream that peers forward from memory.
+//! If a peer also stores the realm (a namespace of topics) on disk, the station subscribes to that
+//! peer's log. `Sources` holds the position in each such log, and stores it in the same commit as
+//! the entries. Copying therefore resumes without a loss after a restart, a lost link or a failed
+//! commit. For any other peer, the station falls back to the *feed*, the live stream that peers
+//! forward from memory.
 //!
-//! `Sources` also holds each peer's *horizon* (see `timeline.rs`). The station adds a *hole*, an
-//! entry that readers receive as a gap, if the peer cannot supply something, is absent for longer
-//! than both the retention and `MIN_OUTAGE`, is removed before its log was read to the end, or
-//! switches between log and feed.
+//! `Sources` also holds each peer's *horizon*, the time up to which its publications are stored or
+//! reported missing (see `timeline.rs`). The station adds a *hole*, an entry that readers receive
+//! as a gap, if the peer cannot supply something, is absent for longer than both the retention and
+//! `MIN_OUTAGE`, is removed before its log was read to the end, or switches between log and feed.
 //!
-//! A peer is *listed* while it belongs to the mesh, and *former* afterwards. A *round* is a request
-//! that the peers confirm once they have sent everything that they had stored by then. `listing`
-//! adds and removes peers, `frames` handles what they send, and `rounds` tracks their answers.
+//! A peer is *listed* while it belongs to the mesh (cluster), and *former* afterwards. A *round* is
+//! a request that the peers confirm once they have sent everything that they had stored by then.
+//! `listing` adds and removes peers, `frames` handles what they send, and `rounds` tracks their
+//! answers.
 
 mod frames;
 mod listing;

@@ -1,4 +1,5 @@
-//! Estimates the size that a log needs to keep its entries for their whole age.
+//! Estimates the disk space that a persistent log needs to keep its entries for the configured age,
+//! so that the operator can raise a size limit that is too low.
 //!
 //! The forecast measures the log's growth in consecutive windows. It takes the lower rate of the
 //! last two, so that a single import or backlog causes no warning.

@@ -1,9 +1,10 @@
-//! Handles the frames with which a peer sends its log, and advances the station's position in that
-//! log.
+//! Handles the frames with which a *peer* (another station) sends its stored log, and advances this
+//! station's position in that log, so that copying can resume there.
 //!
-//! A station copies a kept realm by subscribing to it at a peer, and the coordinator passes the
-//! frames of that subscription here. The place is a position and a *floor* (see `timeline.rs`). An
-//! event moves the position only in `finish_event`, after the coordinator has tried to admit its
+//! A station copies a kept (persistent) realm by subscribing to it at a peer, and the coordinator
+//! passes the frames of that subscription here. The station remembers a position and a *floor*, the
+//! time by which it judges whether a copied publication has expired (see `timeline.rs`). An event
+//! moves the position only in `finish_event`, after the coordinator has tried to admit its
 //! publication.
 //!
 //! A failed resume, a `skipped` or a lost publication leaves a *hole*, which the readers of this

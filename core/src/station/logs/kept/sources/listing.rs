@@ -1,4 +1,5 @@
-//! Adds and removes the peers from which a kept log copies.
+//! Adds and removes the *peers* (other stations) from which a kept (persistent) log copies
+//! publications, and decides whether a removal may have lost any.
 //!
 //! A removed peer may have publications that this station never got. The log then stores a *hole*,
 //! which gives its readers a gap. Two things prove that nothing is missing: the peer has recently

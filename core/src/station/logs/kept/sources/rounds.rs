@@ -1,4 +1,5 @@
-//! Tracks whether a kept log has caught up with one peer's log.
+//! Tracks whether a kept (persistent) log has caught up with the log that it copies from one
+//! *peer*, another station.
 //!
 //! Each request for history begins a *round*. A peer answers it with `replayed`, after everything
 //! that it had stored by then. The answer counts once the entries before it are committed here.

@@ -1,11 +1,12 @@
-//! Decides when a subscriber of a kept log gets an `outstanding` frame.
+//! Decides when to tell a subscriber of a kept (persistent) log, in an `outstanding` frame, that
+//! its history may still be incomplete.
 //!
-//! The frame lists the peers whose publications the log may still lack (see `rounds.rs`). A peer
-//! must not leave that list before the subscriber has the entries that it brought, or the
-//! subscriber would take its history for complete too early. So `update` holds a changed list back,
-//! with the number of the log's last entry, and `reach` releases it when the reader gets there. A
-//! newer list replaces one that still waits, and a list equal to the last one sent is dropped. A
-//! list names at most `Outstanding::MAX_PEERS` peers.
+//! The frame lists the *peers* (other stations) whose publications the log may still lack (see
+//! `rounds.rs`). A peer must not leave that list before the subscriber has the entries that it
+//! brought, or the subscriber would take its history for complete too early. So `update` holds a
+//! changed list back, with the number of the log's last entry, and `reach` releases it when the
+//! reader gets there. A newer list replaces one that still waits, and a list equal to the last one
+//! sent is dropped. A list names at most `Outstanding::MAX_PEERS` peers.
 
 use alloc::vec::Vec;
 
