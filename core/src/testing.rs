@@ -1,8 +1,8 @@
 //! Code that exists only to test a program or this crate. Each module needs its own feature.
 //!
-//! Start at `testbed`, which runs endpoints and stations in memory for users' tests. `checker`
-//! judges whether such a run has kept the promise. `sim` is our simulator of whole systems, and
-//! `fakes` has the cheap cryptography that it shares with the fuzz targets.
+//! Start at `testbed`, which runs clients (endpoints) and stations in memory for users' tests.
+//! `checker` judges whether such a run has kept the delivery guarantees. `sim` is our simulator of
+//! whole systems, and `fakes` has the cheap cryptography that it shares with the fuzz targets.
 
 #[cfg(feature = "testbed")]
 pub(crate) mod checker;

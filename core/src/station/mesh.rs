@@ -1,4 +1,5 @@
-//! The other stations of the mesh, called *peers*.
+//! Connects this station to the other stations of its *mesh*, called *peers*, and exchanges
+//! publications with them, so that a subscriber also gets what was published at another station.
 //!
 //! A station *claims* its subscribers' filters at every peer. The peer sends the matching
 //! publications of its own nodes in a *feed*, so a publication makes one hop. Each [`Peer`] has two
@@ -9,7 +10,7 @@
 //! | to the peer's subscribers | `claims` | `feed` |
 //! | to this station's subscribers | `announcer` | `reader` |
 //!
-//! Kept realms bypass the feeds, through the peer's `exchange`.
+//! Kept (persistent) realms bypass the feeds. Their logs are copied through the peer's `exchange`.
 //!
 //! `Mesh` dials the peers, and uses one link to each. If both stations dial at once, the link that
 //! the lower id has dialled wins. A second link from the peer that has not lost such a race waits

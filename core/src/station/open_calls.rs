@@ -1,5 +1,5 @@
-//! Counts the calls that each link has open, so that the operator can find a caller that floods a
-//! target. Nothing is refused on this count.
+//! Counts the calls (requests that await a reply) that each link has open, so that the operator can
+//! find a caller that floods a target. Nothing is refused on this count.
 //!
 //! A call is open from its request until its answer passes this station, its time to live runs out,
 //! or its link ends. There is no timer: `count` ignores expired calls, and later requests remove

@@ -1,10 +1,11 @@
-//! Subscriptions whose answer waits until the peers know their filter.
+//! Holds back the answer to a new subscription until the *peers*, the other stations of the mesh,
+//! know its filter.
 //!
 //! A subscriber expects every publication that follows its `subscribed`, but a peer forwards only
 //! what it has been asked for. The station therefore keeps the prepared answer here until all peers
 //! have accepted the filter. An absent peer must not block subscribing, so the station answers
-//! anyway at a deadline, which it can extend once. The subscriber later gets a gap for the time in
-//! which a peer lacked the filter.
+//! anyway at a deadline, which it can extend once. The subscriber later gets a notice of possible
+//! loss for the time in which a peer lacked the filter.
 
 use super::types::{Attached, CursorId, FilterKey};
 use crate::base::deadlines::Deadlines;

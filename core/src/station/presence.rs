@@ -1,9 +1,11 @@
-//! Which members have a link to this station, and the requests that wait for a change of that.
+//! Tracks which members of a realm are connected to this station, and holds the requests that wait
+//! for a change of that. Applications and operators use this to see who is online.
 //!
-//! Each trusted realm has a `Roster`, which is only in memory. A *watcher* asks for the changes
-//! after its cursor. The station holds that request until there are some, and answers the held
-//! requests in rounds, at most once a second. It remembers nothing else about a watcher, so one
-//! that stops asking costs nothing. Beyond `MAX_HELD` requests of a link, it refuses the next.
+//! Each realm whose key the station trusts has a `Roster` of its members, which is only in memory.
+//! A *watcher* is a node that asks for the changes after its cursor, as in a long poll. The station
+//! holds that request until there are some, and answers the held requests in rounds, at most once a
+//! second. It remembers nothing else about a watcher, so one that stops asking costs nothing.
+//! Beyond `MAX_HELD` requests of a link, it refuses the next.
 
 mod roster;
 

@@ -1,14 +1,16 @@
-//! Realms, the filters that are subscribed in them, and the names of their topics.
+//! The station's routing table, which finds the subscriptions that match a topic. It holds the open
+//! *realms* (namespaces of topics), the filters that are subscribed in them, and their topics'
+//! names.
 //!
-//! This is the station's routing table. An *interest* is one filter with its subscriptions. It
-//! *lingers* for `LINGER` after its last subscription ends, so the station keeps recording its
-//! topics and a returning subscriber can replay what it missed. Unless it is pinned, a realm opens
-//! with its first interest and closes with its last.
+//! An *interest* is one filter with its subscriptions. It *lingers* for `LINGER` after its last
+//! subscription ends, so the station keeps recording its topics and a returning subscriber can
+//! replay what it missed. Unless it is *pinned* to stay open, a realm opens with its first interest
+//! and closes with its last.
 //!
 //! A position in memory consists of the realm's *run id*, drawn when the realm opens, and an
 //! offset. Each interest has a *floor*, below which a replay would be incomplete. The floor rises
-//! when a matching ring closes or a peer's publications may be missing, so no subscriber resumes
-//! across that loss without a gap.
+//! when a matching topic's ring buffer closes or another station's publications may be missing, so
+//! no subscriber resumes across that loss without a gap.
 //!
 //! At the limits on realms and on the subscribers of a filter, a subscription is refused. If more
 //! than `limits.topics` interests linger, some end early, starting with a node that exceeds its

@@ -1,9 +1,11 @@
-//! The station's record store, and the access of nodes that depends on it.
+//! Stores the station's membership records, and decides from them which nodes (clients) may publish
+//! and subscribe.
 //!
 //! Records are signed statements about membership. The station verifies them, holds them in
-//! `table`, answers lookups, and passes them to its peers (`sharing`) and to the driver
-//! (`storage`). `access` decides from them and from the operator's rules who may publish and
-//! subscribe. A *holder*, which is a link that has shown a pass, is judged by that pass instead.
+//! `table`, answers lookups, and passes them to the other stations of its mesh (`sharing`) and to
+//! the driver for the disk (`storage`). `access` decides from them and from the operator's rules
+//! who may publish and subscribe. A *pass* is a short-lived permission to read for a node that is
+//! no member. A link that has shown one, a *holder*, is judged by that pass instead.
 //!
 //! An accepted record takes effect at once, so a slow or broken disk cannot delay a revocation.
 //! Only the acknowledgement waits for storage. A submitter gets a refusal if its record is invalid

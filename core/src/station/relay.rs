@@ -1,4 +1,6 @@
-//! Anycast on a backbone, where the driver carries each publication to a station with a subscriber.
+//! Routes *anycast* publications, which go to only one subscriber, between stations that share a
+//! *backbone*, a log in NATS JetStream. The driver (the I/O layer) carries each one to a station
+//! with a subscriber.
 //!
 //! Stations on a backbone have no links to each other, and their shared log would deliver to all of
 //! them. The relay therefore tells the driver which filters have subscribers here, and hands it the

@@ -1,9 +1,10 @@
-//! Remembers, for each topic, which candidate is next in turn for an anycast publication.
+//! Remembers, for each topic, whose turn it is to get an *anycast* publication, which goes to only
+//! one subscriber. That spreads the load, as in a NATS queue group.
 //!
 //! A topic has two *pointers*, which are indexes into its list of candidates. Anycasts from nodes
-//! rotate over local subscriptions and peers. Anycasts from peers rotate over the local
-//! subscriptions only. A shared pointer would wrap at the shorter list, so the longer rotation
-//! might never reach the peers.
+//! rotate over local subscriptions and *peers*, the other stations of the mesh. Anycasts from peers
+//! rotate over the local subscriptions only. A shared pointer would wrap at the shorter list, so
+//! the longer rotation might never reach the peers.
 //!
 //! At its limit, the table forgets an arbitrary topic. That only disturbs the order of that topic's
 //! turns, so it is not reported.

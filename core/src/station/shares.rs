@@ -1,7 +1,8 @@
 //! Tracks which node uses how much of a shared limit, so that the largest user gives way first.
 //!
-//! The station uses this for lingering filters and for the subscriptions of a crowded filter, among
-//! others. `Shares` only counts and sorts. Its owner enforces the limit.
+//! The station uses this for the filters that it still records after their last subscriber has
+//! left, and for the subscriptions of a crowded filter, among others. `Shares` only counts and
+//! sorts. Its owner enforces the limit.
 
 use crate::NodeId;
 use crate::collections::btree::{BTreeMap, BTreeSet};

@@ -1,4 +1,5 @@
-//! The interface between a [`Station`] and the store of a kept realm.
+//! The interface between a [`Station`] and the store of a kept (persistent) realm. The station does
+//! no I/O, so it describes each read and write as a request that its driver carries out.
 //!
 //! A *store* holds the log of one realm on disk. The crate `tidings-common` has one on SQLite.
 //!

@@ -1,13 +1,14 @@
-//! The subscriptions of all links, and the timers of their `progress` frames.
+//! The station's table of the subscriptions of all its links (connections), and the timers of their
+//! `progress` frames.
 //!
-//! This table owns the `Cursor` of each subscription, and the other parts refer to it by
+//! This table owns the state of each subscription, its `Cursor`, and the other parts refer to it by
 //! `CursorId`. The station checks the limits before it inserts one. `wake` ensures that a cursor is
 //! queued on its link at most once, and only after its `subscribed`.
 //!
-//! A `progress` tells a subscriber how far the station has served it, even if no event has come.
-//! Each cursor has one timer for that. The timer only sets a flag, so frames do not pile up on a
-//! blocked link. An idle cursor sends `progress` less often if its node has chosen a long keepalive
-//! interval.
+//! A `progress` tells a subscriber how far the station has served it, even if no publication has
+//! come. Each cursor has one timer for that. The timer only sets a flag, so frames do not pile up
+//! on a blocked link. An idle cursor sends `progress` less often if its node has chosen a long
+//! keepalive interval.
 
 use alloc::vec::Vec;
 

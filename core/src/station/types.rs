@@ -1,4 +1,5 @@
-//! Handles and values that the parts of a station exchange.
+//! The handles, values and traits that the parts of a station share, such as the ids of
+//! subscriptions and topics. They are here so that those parts need not depend on each other.
 //!
 //! A part never names a sibling. Where it needs one, the station passes that in behind a trait from
 //! this file: `RealmIndex`, `PeerLinks` or `SubscriberLag`.

@@ -1,4 +1,5 @@
-//! Verification of batch signatures (WIRE.md section 6.4).
+//! Verifies *batch signatures*, with which a publisher signs many publications at once to save CPU
+//! time (WIRE.md section 6.4).
 //!
 //! One signature covers the root of a Merkle tree. Each publication carries the path from its own
 //! leaf to that root, so a receiver can verify it without the rest of the batch.

@@ -1,4 +1,5 @@
-//! The capability bits of the handshake (WIRE.md section 3.1).
+//! The capability bits with which both ends of a link announce their protocol extensions in the
+//! handshake, so that different versions can work together (WIRE.md section 3.1).
 //!
 //! A link uses an extension only if both sides announced its bit. [`RESEND`] is the exception.
 

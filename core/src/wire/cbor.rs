@@ -1,4 +1,5 @@
-//! The canonical CBOR subset of WIRE.md section 2.
+//! Reads and writes the canonical subset of CBOR in which everything is sent and signed, so that
+//! each value has exactly one encoding (WIRE.md section 2).
 //!
 //! [`check()`] validates untrusted bytes, and [`Reader`] then reads them. Neither allocates.
 

@@ -1,4 +1,5 @@
-//! The rule that decides whether a publication is too old or too new (WIRE.md section 6).
+//! Decides from its dates whether a publication has expired or lies too far in the future, with an
+//! allowance for clock skew (WIRE.md section 6). Nodes and stations share this one rule.
 
 use crate::base::time::WallMs;
 use crate::code::ObjectFault;

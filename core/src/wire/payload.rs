@@ -1,4 +1,5 @@
-//! Conversion between serde values and canonical CBOR payloads.
+//! Converts an application's serde values to and from the canonical CBOR that a publication carries
+//! as its payload.
 //!
 //! - Structs and maps become maps with sorted keys.
 //! - Enums are externally tagged: `"Unit"` or `{"Variant": …}`.

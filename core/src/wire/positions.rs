@@ -1,4 +1,8 @@
-//! Encoding of the positions from which a subscriber resumes after a restart (WIRE.md section 11).
+//! Encodes and decodes the positions that a subscriber saves in order to resume after a restart
+//! (WIRE.md section 11).
+//!
+//! They say how far it has read at each station, and in each *lane*, which is one publisher's
+//! numbered publications on one topic.
 
 mod packed;
 pub(crate) mod wrapper;

@@ -1,4 +1,6 @@
-//! Parsing, signing and expiry of publications (WIRE.md section 6).
+//! Parses, signs and verifies a *publication*, the signed message that a publisher sends, and works
+//! out when it expires (WIRE.md section 6). The signature lets a subscriber check the publisher
+//! without trusting the stations in between.
 
 mod decode;
 mod sealed;

@@ -1,8 +1,9 @@
-//! *Runs*: frames that pack several `publish`, `published` or `event` frames into one, to save
-//! bytes (WIRE.md section 9.13).
+//! Unpacks *runs*: frames that pack several `publish`, `published` or `event` frames into one, to
+//! save bytes (WIRE.md section 9.13). The submodule `write` packs them.
 //!
-//! A run carries members of one batch. It has their key and signature once, and only the hashes
-//! that a receiver cannot compute. The receiver rebuilds each object with its full path.
+//! A run carries members of one *batch*, publications that share one signature over a Merkle tree.
+//! It has their key and signature once, and only the hashes that a receiver cannot compute. The
+//! receiver rebuilds each object with its full path.
 
 mod cuts;
 mod write;

@@ -1,5 +1,5 @@
-//! The functions of the C interface. Each checks its arguments and calls the endpoint in
-//! `state.rs`.
+//! The functions that a C program calls to run a client. Each checks its arguments and calls the
+//! *endpoint* in `state.rs`, a client that leaves all I/O to that program.
 //!
 //! C sees `Option<&mut T>` as a pointer that may be NULL.
 

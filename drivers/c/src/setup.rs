@@ -1,4 +1,6 @@
-//! Creates an endpoint from C's settings, or from an invitation or an address.
+//! Creates the *endpoint* (a client without I/O) for the constructors of the C interface. It starts
+//! from a `TidingsConfig`, a station's address, or an *invitation*, the JSON with which a node
+//! joins a private realm.
 
 use tidings::crypto::SecretKey;
 use tidings::{Batches, ClientConfig, Duration, Entropy, NodeId, Now};

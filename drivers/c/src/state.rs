@@ -1,5 +1,6 @@
-//! The state behind a C client: an endpoint, and the integer ids by which C refers to its links,
-//! subscriptions and tickets.
+//! The state behind a C client: an *endpoint* (a client without I/O), and the integer ids by which
+//! C refers to its links, subscriptions and pending publications (tickets). It translates between
+//! those ids and the endpoint's Rust handles, which C cannot hold.
 
 use std::collections::BTreeMap;
 use std::mem::MaybeUninit;

@@ -1,5 +1,6 @@
-//! One subscription of a C client. It subscribes, and copies facts, notices and positions into the
-//! caller's buffers.
+//! One subscription of a C client. It subscribes, and copies into the caller's buffers the *facts*
+//! (verified messages), the *notices* of a loss or a change of state, and the position from which a
+//! later run can resume.
 
 use std::borrow::Cow;
 use std::mem::MaybeUninit;

@@ -1,5 +1,5 @@
-//! The subcommands, each with its own flags. `cli` lists them, and `monitor` serves `station` and
-//! `top`.
+//! The subcommands of the `tidings` program, each with its own flags. `cli` lists them, and
+//! `monitor` is the HTTP server that `station` runs and `top` reads.
 
 pub(crate) mod bench;
 pub(crate) mod cli;

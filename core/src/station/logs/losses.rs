@@ -1,11 +1,12 @@
-//! Merges the consecutive losses of a subscription into one `skipped` frame.
+//! Merges the consecutive losses of a subscription into one `skipped` frame, which tells the
+//! subscriber of publications that it will not get.
 //!
-//! A reader of a kept or external log can pass thousands of expired or damaged entries in a row,
-//! and a frame for each would flood its subscriber. `Losses` therefore holds one loss open, and
-//! widens its window of time while further losses have the same reason. A loss with another reason
-//! writes the open one first. The reader calls `write` before each event and each `progress`, so
-//! that a subscriber's position never passes a loss that has not been reported. If the size of one
-//! merged loss is unknown, so is the total, and the frame has the count 0.
+//! A reader of a log on disk or in NATS JetStream can pass thousands of expired or damaged entries
+//! in a row, and a frame for each would flood its subscriber. `Losses` therefore holds one loss
+//! open, and widens its window of time while further losses have the same reason. A loss with
+//! another reason writes the open one first. The reader calls `write` before each event and each
+//! `progress`, so that a subscriber's position never passes a loss that has not been reported. If
+//! the size of one merged loss is unknown, so is the total, and the frame has the count 0.
 
 use super::output::{Loss, Output};
 use crate::WallMs;

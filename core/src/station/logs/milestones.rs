@@ -1,4 +1,6 @@
-//! The points of a replay at which the reader of a kept or external log must send a `progress`.
+//! Tracks the points of a replay at which the station must send a `progress` frame, so that the
+//! subscriber learns how far the replay has come. The readers of logs on disk and in NATS JetStream
+//! share this code.
 //!
 //! A `progress` tells a subscriber up to which offset and time it has everything. A replay needs
 //! one after the events that `subscribed` has counted, one at the end of the requested history,

@@ -1,11 +1,13 @@
-//! Writes the frames of a link's subscriptions, for every kind of log.
+//! Writes the frames that a station sends to the subscriptions of one link (connection): *events*,
+//! which carry publications, and reports of progress and loss. Every kind of log writes through it,
+//! so all share one way to encode and count them.
 //!
 //! The station makes an `Output` when the driver polls a link for bytes, and lends it to the log of
 //! each subscription whose turn it is. It appends frames to the driver's buffer, and charges each
-//! event to the subscription's credit. It refuses nothing itself: a log checks the room and the
-//! credit before an event, and otherwise keeps its place for a later turn. There is always room for
-//! a first frame, so a small buffer cannot stall a link. A long encoded event is shared instead of
-//! copied, which ends the output.
+//! event to the subscription's *credit*, the allowance that its subscriber has given. It refuses
+//! nothing itself: a log checks the room and the credit before an event, and otherwise keeps its
+//! place for a later turn. There is always room for a first frame, so a small buffer cannot stall a
+//! link. A long encoded event is shared instead of copied, which ends the output.
 //!
 //! In this file, a *run* is one frame that carries several batch-signed events (WIRE.md section
 //! 9.13). A run stays open while events can join it, and any other frame completes it first.

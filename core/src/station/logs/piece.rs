@@ -1,4 +1,5 @@
-//! The form in which a realm's history moves between a kept log and an external one.
+//! The common form in which a realm's history moves between a kept log, on a station's disk, and an
+//! external one, in NATS JetStream.
 //!
 //! The two kinds of log have different layouts. For a backup or an upload, the reader in one kind's
 //! `transfer.rs` turns entries into pieces, and the writer of the other kind stores them. Losses

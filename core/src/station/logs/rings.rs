@@ -1,5 +1,6 @@
-//! The log of the realms in memory: one ring of recent publications for each topic that a filter
-//! wants.
+//! Holds the recent publications of the realms (namespaces) that are not stored on disk, for
+//! delivery and for replay after a short outage. Each topic that a filter wants has one ring
+//! buffer.
 //!
 //! All subscriptions of a topic read the same ring, each at its own position, so a slow subscriber
 //! needs no queue of its own. This file opens, fills and evicts the rings, and `cursors` reads

@@ -1,4 +1,5 @@
-//! Counts the bytes that each publisher has put into one kept or external log.
+//! Counts the bytes that each publisher has put into one persistent log, on the station's disk or
+//! in NATS JetStream.
 //!
 //! The counts enforce the optional daily quota, and let a warning about a full log name the
 //! heaviest publishers. Once a publisher has used its quota, `check` fails until the day changes in

@@ -1,4 +1,5 @@
-//! Sends this station's claims to one peer, and tracks which of them the peer holds.
+//! Tells one *peer*, another station of the mesh, which filters this station's subscribers want,
+//! and tracks which of these claims the peer holds.
 //!
 //! A *claim* asks the peer to forward the publications that match a filter. Each link begins with
 //! the full set, and then carries changes in `interest` frames with rising versions. At most

@@ -1,9 +1,11 @@
-//! Delays a subscription until a peer has stopped forwarding batch-signed publications that its
-//! subscriber could not verify.
+//! Delays a subscription until a *peer*, another station of the mesh, has stopped forwarding
+//! batch-signed publications that the subscriber could not verify. Such publications share one
+//! signature, which not every client supports.
 //!
 //! When a subscriber cannot read batch signatures, the station asks its peers for single ones in
-//! the *claim* of that filter. A peer's `interest_ack` overtakes its feed, so batch-signed
-//! publications can still follow it. The answer to a later `feed_sync` comes after all of them.
+//! its *claim*, the request to forward that filter. A peer's `interest_ack` overtakes its *feed* of
+//! forwarded publications, so batch-signed publications can still follow it. The answer to a later
+//! `feed_sync` comes after all of them.
 //!
 //! A claim stays in the barrier from the acknowledgement until that answer. Meanwhile it counts as
 //! unconfirmed, so the station holds `subscribed` back. The barrier has no timer, because

@@ -1,7 +1,8 @@
-//! The *claims* of one peer: the topics and filters that it has asked this station to forward.
+//! The *claims* of one peer, which is another station of the mesh: the topics and filters that it
+//! has asked this station to forward.
 //!
-//! The station looks up each publication of its own nodes here, to decide whether it goes into the
-//! peer's feed. The peer sends its full set on each link, ends that with an empty frame, and then
+//! The station looks up each publication of its own nodes here, to decide whether to forward it to
+//! the peer. The peer sends its full set on each link, ends that with an empty frame, and then
 //! sends changes. Old claims stay until the new set is complete, so a reconnect leaves no gap.
 //!
 //! Each frame names the version on which it builds. An old frame is ignored. A frame that builds on

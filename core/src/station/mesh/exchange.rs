@@ -1,10 +1,12 @@
-//! The exchange of kept logs on one link to a peer (WIRE.md section 9.12).
+//! Tracks which kept (persistent) realms this station and a *peer*, another station of the mesh,
+//! copy from each other on one link (WIRE.md section 9.12). The station uses this to match each
+//! frame to its realm's log, and to send nothing twice.
 //!
 //! A station copies a peer's kept realm by subscribing to its whole history, with the highest
-//! possible credit. These subscriptions share the link with the *feed*, which carries the other
-//! realms, so each gets an id above `FEED_ID`. A frame with an id that was never requested ends the
-//! link. `Exchange` also lists the realms that the peer copies from here, so that the feed does not
-//! repeat them.
+//! possible flow-control credit. These subscriptions share the link with the *feed*, which carries
+//! the other realms, so each gets an id above `FEED_ID`. A frame with an id that was never
+//! requested ends the link. `Exchange` also lists the realms that the peer copies from here, so
+//! that the feed does not repeat them.
 //!
 //! Each link starts with an empty `Exchange`. The station's position in a peer's log is not here,
 //! because it is committed with the entries.

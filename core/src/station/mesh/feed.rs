@@ -1,4 +1,5 @@
-//! The publications for one peer, retained until the peer confirms them.
+//! The *feed*: a ring buffer of the publications that this station forwards to one peer, which is
+//! another station of the mesh. It retains them until the peer confirms them.
 //!
 //! The feed outlives its link, so that the peer can resume after a short outage. The publication at
 //! ring position `n` has the offset `n + 1`, and a *run id* names this series of offsets. If the

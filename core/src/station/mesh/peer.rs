@@ -1,14 +1,16 @@
-//! The protocol with one other station of the mesh (WIRE.md section 9.6).
+//! Runs the protocol with one *peer*, another station of the mesh, so that each side gets the
+//! publications that its subscribers want (WIRE.md section 9.6).
 //!
 //! `claims` holds the filters that the peer wants, and `feed` the publications for it. In the other
 //! direction, `announcer` sends this station's filters, and `reader` follows the peer's feed.
 //! `Peer` dispatches frames to those four, and keeps them across links so that a short outage loses
 //! nothing that fits into the feed. A frame that comes out of turn ends the link.
 //!
-//! Everything that the peer owes from before its *horizon* has arrived or has been reported. A
-//! possible loss is reported as a *hole*, which subscribers see as a gap. That happens if the feed
-//! skips offsets, if the peer has lacked a filter, or if the horizon is `OUTAGE_LIMIT` old. After
-//! that long without a link, the station also discards the peer's claims and the feed for it.
+//! Everything that the peer owes from before a certain time, its *horizon*, has arrived or has been
+//! reported. A possible loss is reported as a *hole*, which subscribers see as a gap. That happens
+//! if the feed skips offsets, if the peer has lacked a filter, or if the horizon is `OUTAGE_LIMIT`
+//! old. After that long without a link, the station also discards the peer's claims and the feed
+//! for it.
 
 use alloc::collections::VecDeque;
 

@@ -1,4 +1,6 @@
-//! The station's position in a peer's feed, and the time up to which that feed is complete.
+//! Tracks how far this station has read the feed of a *peer*, another station of the mesh, and up
+//! to which time that feed is complete. The first lets it resume, and the second dates a possible
+//! loss.
 //!
 //! A *feed* is the stream of publications that a peer forwards. Silence on it does not show whether
 //! anything is missing, so the reader regularly sends a `feed_sync`, one at a time. The peer

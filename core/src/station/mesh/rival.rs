@@ -1,8 +1,9 @@
-//! A second link from a peer that already has one (WIRE.md section 9.6).
+//! Decides which link (connection) to keep when a *peer*, another station of the mesh, opens a
+//! second one (WIRE.md section 9.6).
 //!
-//! It comes from a restart, from a peer that has lost the first link, or from a copy of the peer.
-//! A copy must not replace the original, because the two logs would then report each other's
-//! entries as lost. So the new link stays unread until the old one proves dead or alive.
+//! The second link comes from a restart, from a peer that has lost the first link, or from a copy
+//! of the peer. A copy must not replace the original, because the two logs would then report each
+//! other's entries as lost. So the new link stays unread until the old one proves dead or alive.
 //!
 //! The new link, the *rival*, wins if the old one ends or is silent for `SILENCE`. It loses if the
 //! peer answers a fresh `feed_sync` on the old link, and the operator then gets `key_in_use`. If

@@ -1,8 +1,9 @@
-//! The members of one realm, and whether each has a link to this station.
+//! Lists the members of one realm, and whether each is connected to this station. A *watcher*, a
+//! node that follows who is online, reads the list and then its changes in pages.
 //!
 //! Every change gives its row the next *serial* number, so the changes after a cursor are a range
-//! of one index, and no watcher needs a queue. There is one row for each live member record, so the
-//! record store's limit bounds the roster. Names stay in the terms.
+//! of one index, and no watcher needs a queue. There is one row for each valid membership record,
+//! so the record store's limit bounds the roster. The members' names stay in that store.
 //!
 //! A former member leaves only a note in a short list. A watcher that has missed a note which was
 //! pushed out of that list gets all members again.

@@ -1,4 +1,5 @@
-//! The topics of one realm that have a ring, by name and by prefix.
+//! An index, by name and by prefix, of the topics of one realm (namespace) that have a *ring*, a
+//! buffer of recent publications in memory.
 //!
 //! `Realms` uses this index to find the ring for a publication, the rings that a new subscription
 //! reads, and those that may close when a filter ends.

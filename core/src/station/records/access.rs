@@ -1,9 +1,11 @@
-//! Decides whether a node may publish or subscribe, from the rules and the records.
+//! Decides whether a node (client) may publish or subscribe, from the operator's rules and the
+//! signed membership records.
 //!
-//! The realm must first admit the node, or the refusal is `NotAllowed`. If the realm has
-//! permissions, one of them must also cover the topic or filter, or the refusal is `NotPermitted`.
-//! Calls need no permission. A rule can name the realm's members or an organisation's delegates,
-//! and a node counts as one only while valid records *endorse* it.
+//! The realm (namespace) must first admit the node, or the refusal is `NotAllowed`. If the realm
+//! has permissions, one of them must also cover the topic or filter, or the refusal is
+//! `NotPermitted`. Calls (requests and replies) need no permission. A rule can name the realm's
+//! members or the nodes that speak for an organisation, its *delegates*. A node counts as either
+//! only while valid records *endorse* it.
 //!
 //! `Access` caches each endorsement that it relies on in `ActiveMembers`, together with its next
 //! check. `next_lapsed` returns the nodes that fail that check, so that the station can withdraw

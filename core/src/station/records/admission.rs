@@ -1,4 +1,5 @@
-//! The members and delegates on whose records a station relies, and when to check each again.
+//! Caches the nodes that signed records have shown to be members of a realm or delegates of an
+//! organisation, and schedules when to check each again.
 //!
 //! This cache saves a lookup of records for each publication, and lets the station notice when a
 //! silent subscriber's membership ends. An entry is valid until its records expire on either clock,

@@ -1,4 +1,6 @@
-//! The settings for records and access. `StationConfig` collects them for `Records::new`.
+//! The settings of a station's access control: the operator's rules, the membership records with
+//! which it starts, and whether the driver stores records. `StationConfig` collects them for
+//! `Records::new`.
 
 use alloc::vec::Vec;
 

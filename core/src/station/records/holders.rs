@@ -1,10 +1,11 @@
-//! The links that have shown a pass, and when to check each one again.
+//! Tracks the links (connections) that have shown a *pass*, a short-lived permission to read, and
+//! when to check each one again.
 //!
-//! With a pass, an inviter lets a node read without a membership. The subscriptions of such a
-//! *holder* must end when its pass no longer counts. A link's check is therefore due when it gets a
-//! pass, when the inviter's records change, when the pass expires, and every `CHECK_INTERVAL_MS`
-//! until then. This table only schedules the checks. The station takes each due link, and withdraws
-//! the subscriptions that `Access` no longer allows.
+//! With a pass, a member called the *inviter* lets a node read without a membership. The
+//! subscriptions of such a *holder* must end when its pass no longer counts. A link's check is
+//! therefore due when it gets a pass, when the inviter's records change, when the pass expires, and
+//! every `CHECK_INTERVAL_MS` until then. This table only schedules the checks. The station takes
+//! each due link, and withdraws the subscriptions that `Access` no longer allows.
 
 use super::admission::CHECK_INTERVAL_MS;
 use super::table::instant_of;

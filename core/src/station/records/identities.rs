@@ -1,7 +1,10 @@
-//! What the records say about who a node is: a member, a realm's service, or a named visitor.
+//! Answers from the signed membership records who a node is: a member, a realm's service, or a
+//! named visitor with a *pass* (a temporary permission to read). The station also finds a member's
+//! name here, and when its membership begins and ends.
 //!
-//! The *services* of a trusted realm are its issuers and its distributors. Every member depends on
-//! them, so a station reserves room for their records and their links.
+//! The *services* of a trusted realm are its *issuers*, which sign the records, and its
+//! *distributors*, which hand out encryption keys. Every member depends on them, so a station
+//! reserves room for their records and their links.
 
 use alloc::vec::Vec;
 

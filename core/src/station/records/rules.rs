@@ -1,7 +1,8 @@
-//! What an operator allows: the rules, their validation and their digest (WIRE.md section 12.3).
+//! The rules by which an operator says who may use a station's realms (namespaces) and topics, with
+//! their validation and their digest (WIRE.md section 12.3).
 //!
-//! The rules are plain data, which `access.rs` applies to each request. Peers compare digests, so
-//! that the operator can see whether all stations have the same rules.
+//! The rules are plain data, which `access.rs` applies to each request. The stations of a mesh
+//! compare digests, so that the operator can see whether they all have the same rules.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;

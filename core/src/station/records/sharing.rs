@@ -1,4 +1,5 @@
-//! Tracks which records each peer has received, so that a revocation reaches the whole mesh.
+//! Tracks which membership records each *peer*, another station of the mesh, has received, and
+//! which to send next, so that an admission or a revocation reaches every station.
 //!
 //! The table gives each new record the next *serial* number, and each peer's link goes through
 //! those in order, with at most `WINDOW` records unanswered. A new link starts at the beginning,

@@ -1,4 +1,5 @@
-//! Tracks the slots that the driver has yet to store, and the answers that wait for them.
+//! Queues the changed membership records that the driver (the I/O layer) has yet to write to disk,
+//! and the acknowledgements that wait for them, so that an acknowledged record survives a restart.
 //!
 //! A *slot* holds one signer's record under one key. The queue lists slots rather than records, so
 //! repeated changes need only one write, of the latest record. The driver writes one batch at a

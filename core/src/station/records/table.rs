@@ -1,14 +1,15 @@
-//! The records that a station holds, one per slot.
+//! The in-memory table of signed membership records, one per slot, from which a station answers
+//! lookups and decides on access.
 //!
 //! A *slot* is a record's lookup key together with its signer. A record replaces the one in its
 //! slot only if it supersedes it, so replaying an old record cannot undo a revocation. The caller
 //! has verified the signatures. A record stops being valid when either clock says so, but it is
 //! removed only when both say that its retention has ended. A jump of the wall clock must first
-//! settle, so that a briefly wrong clock does not delete a tombstone.
+//! settle, so that a briefly wrong clock does not delete a revocation (*tombstone*).
 //!
 //! The table never evicts a record to make room, and refuses the new one as `StoreFull` instead. A
-//! lower `Priority` reaches that point sooner, so strangers always leave some room for the trusted
-//! realms.
+//! lower `Priority` reaches that point sooner, so strangers always leave some room for the realms
+//! whose keys the station trusts.
 
 use sha2::{Digest, Sha256};
 

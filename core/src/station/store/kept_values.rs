@@ -1,5 +1,6 @@
-//! Extensions of the store interface, for last values that outlive their log entries and for quota
-//! counts.
+//! Extends the interface of a log's store with what a station must learn at its start to enforce
+//! its disk limits: the sizes of the *last values* (each topic's newest publication) that outlive
+//! their log entries, and how much of its daily quota each publisher has used.
 //!
 //! A store that keeps such values declares them to its station at the start. It must serve a read
 //! of last values from any number on, even below its removed entries. With

@@ -1,4 +1,4 @@
-//! A store for a kept realm that holds its log in memory.
+//! An in-memory store for the log of a kept (persistent) realm.
 //!
 //! Tests use it in place of the store on disk, and can make it report damaged entries.
 

@@ -1,4 +1,5 @@
-//! A pull reader for validated CBOR.
+//! Reads CBOR that has already been validated, one item at a time and without allocating, for the
+//! decoders of frames and payloads.
 //!
 //! On unvalidated input the reader accepts some non-canonical forms, but never panics or loops.
 

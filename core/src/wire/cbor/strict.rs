@@ -1,4 +1,5 @@
-//! A reader that validates and decodes a known layout in one pass.
+//! A CBOR reader that validates and decodes a known layout in one pass, which saves time on
+//! frequent frames and on signed data such as publications.
 //!
 //! It accepts only canonical CBOR, so its input needs no [`check`](super::check()). It does not
 //! report which rule the input violates.

@@ -1,4 +1,7 @@
-//! A CBOR writer that emits the shortest heads. The caller must write map keys in canonical order.
+//! Writes the canonical CBOR of frames and signed data into a buffer, or only counts its bytes.
+//!
+//! The writer gives each item its shortest head (type and length). The caller must write map keys
+//! in canonical order.
 
 use core::fmt;
 

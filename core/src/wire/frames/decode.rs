@@ -1,4 +1,5 @@
-//! Decodes and validates a frame from a peer.
+//! Decodes and validates the CBOR body of a frame that has arrived on a link, so that the rest of
+//! the crate sees only a well-formed `Frame`.
 //!
 //! If a frame breaks several rules, the error follows the order of WIRE.md section 3, so that all
 //! implementations report the same one.

@@ -1,6 +1,8 @@
-//! One-pass decoders for the frames that accompany every publication.
+//! A fast path that decodes, in one pass, the frames that accompany every publication: `publish`,
+//! its answer `published`, and the `event` that brings it to a subscriber.
 //!
-//! Each accepts only valid frames. For any other input, the general decoder finds the violation.
+//! Each decoder accepts only valid frames. For any other input, the general decoder finds the
+//! violation.
 
 use super::{Event, Frame, Publish, Published, Route, VERSION, Via};
 use crate::code::OutcomeCode;

@@ -1,5 +1,5 @@
-//! The entries of an `interest` frame, with which a station tells a peer which topics and filters
-//! its subscribers want.
+//! Encodes and reads the entries of an `interest` frame, with which a station tells another station
+//! of its mesh which topics and filters to forward for its subscribers.
 
 use sha2::{Digest, Sha256};
 

@@ -1,4 +1,6 @@
-//! The frames with which a node follows the members of a realm (WIRE.md section 19).
+//! The frames with which a node asks a station which members of a realm are online, and follows the
+//! changes (WIRE.md section 19). This file also encodes and reads the answer's rows, one per
+//! member.
 
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;

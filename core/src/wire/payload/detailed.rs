@@ -1,4 +1,5 @@
-//! The decoding error that keeps the type's own message.
+//! An error for a payload that does not decode into an application's type. It keeps the message of
+//! that type's `Deserialize`, so that a developer can see what did not match.
 //!
 //! That message can quote the payload, which a publisher chose. Each part of it therefore passes
 //! through [`excerpt`], which limits its length and escapes it.

@@ -1,8 +1,10 @@
-//! The compact encoding of a saved position (version 2), for a subscriber that follows too many
-//! sequences for one CBOR value.
+//! The compact encoding (version 2) of the position from which a subscriber resumes, for one that
+//! follows too many publishers and topics for one CBOR value.
 //!
-//! Each lane is five values in a row: its publisher, topic, epoch, `seq` and `untold`. A publisher
-//! or a topic is empty if it equals that of the lane before.
+//! A *lane* says how far the subscriber has read one publisher on one topic. It is five values in a
+//! row: the publisher, the topic, the epoch (which run of the publisher), the number reached
+//! (`seq`), and the ranges below it that were neither delivered nor reported (`untold`). A
+//! publisher or a topic is empty if it equals that of the lane before.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,5 @@
-//! The wrapper by which an endpoint's stored position says which realm and filter it is for.
+//! Wraps a subscriber's saved read position with the realm and the filter that it is for, so that a
+//! later run can tell which subscription it belongs to.
 //!
 //! A wrapped position is this CBOR map, whose `position` holds the bytes of version 1 or 2:
 //!

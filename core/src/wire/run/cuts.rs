@@ -1,5 +1,5 @@
-//! Splits a publication's signed bytes (`tbs`) into parts, so that a run frame can omit those that
-//! repeat the previous publication.
+//! Splits a publication's signed bytes (`tbs`) into parts, so that a *run*, a frame with several
+//! publications, can save bytes by omitting the parts that repeat the previous one.
 //!
 //! Any cuts give a correct run. The parts are: the front, `seq`, `epoch`, `realm`, `topic`, the
 //! body, the fields after it, and the date.

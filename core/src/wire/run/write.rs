@@ -1,5 +1,5 @@
-//! Encodes consecutive publications of one batch as a single frame, called a *run*, which has their
-//! key and signature only once.
+//! Encodes consecutive publications that were signed together (a *batch*) as a single frame, called
+//! a *run*. It saves bytes, because it has their key and signature only once.
 
 use alloc::vec::Vec;
 use core::ops::Range;

@@ -1,6 +1,8 @@
-//! `tidings bench`: throughput and latency over real sockets. A run fails if any fact is missing.
+//! `tidings bench`: measures throughput and latency over real sockets. A run fails if any message
+//! is missing.
 //!
-//! Latency compares the wall clocks of both ends. The subscriber uses five bytes per fact.
+//! Latency compares the wall clocks of both ends. The subscriber uses five bytes of memory per
+//! message.
 
 pub(super) mod args;
 

@@ -1,4 +1,5 @@
-//! `tidings conformance`: runs the vectors, or tests another implementation over a socket.
+//! `tidings conformance`: checks that an implementation follows the wire protocol. It runs the test
+//! vectors against this build, or tests another station or client program over a socket.
 
 mod profile;
 #[cfg_attr(not(feature = "vectors"), path = "conformance/no_vectors.rs")]

@@ -1,4 +1,6 @@
-//! `tidings data`: backs up and checks a station's folder, and uploads it to a backbone.
+//! `tidings data`: backs up and checks a station's folder of logs, membership records and keys. It
+//! also uploads the logs and records to a *backbone*, the NATS JetStream streams that stations
+//! share, to move a station there or to restore a backup.
 
 #[cfg(feature = "backbone")]
 mod download;

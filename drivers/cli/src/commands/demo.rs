@@ -1,9 +1,11 @@
-//! `tidings demo`: three stations, two publishers, four subscribers and a sealed group on loopback.
+//! `tidings demo`: shows a new user that subscribers get every message or a notice of its loss,
+//! even through outages. It runs three stations (servers), two publishers, four subscribers and a
+//! sealed (end-to-end encrypted) group on loopback.
 //!
 //! Stations A and B form a mesh, and the publisher reaches B only through A. Station C stands
-//! alone. It has the realm `demo` in memory and keeps a second realm on disk, so its restart shows
-//! a gap beside a resumption. The demo injects outages and then accounts for every record. Beside
-//! that, a fourth station withholds the end of an audit log.
+//! alone. It has the realm (namespace) `demo` in memory and keeps a second realm on disk, so its
+//! restart shows a reported loss beside a complete replay. The demo injects outages and then
+//! accounts for every record. Beside that, a fourth station withholds the end of an audit log.
 
 pub(super) mod args;
 mod audit;

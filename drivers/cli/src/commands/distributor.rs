@@ -1,4 +1,5 @@
-//! `tidings distributor`: runs the service from which members fetch the keys of a sealed group.
+//! `tidings distributor`: runs the service from which members fetch the keys of a *sealed group*, a
+//! set of topics that are encrypted end to end so that stations cannot read them.
 //!
 //! Its other subcommands edit the list of nodes that get no keys, and the secret from which the
 //! keys are derived.

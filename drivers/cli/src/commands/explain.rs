@@ -1,4 +1,5 @@
-//! `tidings explain`: looks up the meaning of a code, a metric or a setting.
+//! `tidings explain`: prints the meaning of an error or notice code, a metric or a setting, so that
+//! a user can look up a name from a log and learn what to do.
 
 mod local;
 mod remedies;

@@ -1,4 +1,5 @@
-//! `tidings group`: creates the keys of a sealed group.
+//! `tidings group keygen`: creates the secret file that the members of a *sealed group* share. With
+//! it, they encrypt the topics under one prefix end to end, so that stations cannot read them.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,8 +1,10 @@
-//! `tidings invite`: admits, renews and revokes the members of a folder from `tidings up` by name.
+//! `tidings invite`: admits, renews and revokes by name the *members* of a private realm, which are
+//! the clients that may use it. It works on the folder in which `tidings up` keeps the realm's
+//! keys.
 //!
 //! This file has the flags, and chooses the module that does the work. `member` handles one name,
-//! and `many` a file of names. `pass` signs a short permission to read. `host` prepares another
-//! host with all the realm's keys, and `untrusted` a station with none of them.
+//! and `many` a file of names. `pass` signs a short-lived permission to read. `host` prepares
+//! another host with all the realm's keys, and `untrusted` a station with none of them.
 
 mod addresses;
 mod admission;

@@ -1,8 +1,10 @@
-//! `tidings realm`, `tidings org` and `tidings record`: issue, renew and inspect records and
-//! grants.
+//! `tidings realm`, `tidings org` and `tidings record`: the commands with which an operator
+//! controls who belongs to a realm (namespace), or to an organisation in it. They issue, renew and
+//! inspect *records*, which are signed statements about membership, and *grants*, which entitle a
+//! member to encryption keys.
 //!
-//! The rules are in [`tidings::internal::issuer`]. These modules have the files, the links and the
-//! messages.
+//! The rules are in [`tidings::internal::issuer`]. These modules have the files, the connections to
+//! stations and the messages for the operator.
 
 mod args;
 mod find;

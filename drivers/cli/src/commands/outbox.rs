@@ -1,4 +1,6 @@
-//! `tidings outbox`: shows, sends and drops the facts that wait in a node's outbox.
+//! `tidings outbox`: shows, sends and drops the messages in an *outbox*, the folder in which a
+//! publisher stores them until a station accepts them. An operator uses it to inspect or clear a
+//! backlog.
 
 use std::fmt::Write;
 use std::path::PathBuf;

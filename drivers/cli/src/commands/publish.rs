@@ -1,5 +1,5 @@
-//! `tidings pub`: publishes each record of the input and waits for every outcome, or stores each
-//! in an outbox.
+//! `tidings pub`: publishes each record of the input and waits for the stations' answers, or stores
+//! each in an *outbox*, a folder in which it waits until a station accepts it.
 //!
 //! A *record* is here one unit of the input, such as a line. `Sender` turns it into a publication,
 //! and `InFlight` follows that until a station answers. An invalid record ends the run, unless

@@ -1,4 +1,8 @@
-//! `tidings station`: runs one station until a signal stops it.
+//! `tidings station`: runs one *station*, the server that relays publications between clients,
+//! until a signal stops it.
+//!
+//! This file starts the station with its monitoring, logs its changes, reloads its configuration on
+//! request, and drains it at the end.
 
 mod args;
 mod dead_letters;

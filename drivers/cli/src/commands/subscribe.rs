@@ -1,4 +1,5 @@
-//! `tidings sub`: prints facts to standard output, and notices and a ledger to standard error.
+//! `tidings sub`: subscribes, and prints the verified messages (*facts*) to standard output.
+//! Notices of a possible loss or a change of state, and a ledger, go to standard error.
 //!
 //! This file checks the flags, starts the node and subscribes. `reader.rs` then runs the main loop.
 //! The *ledger* is the closing line, which counts what was delivered and what may be missing.

@@ -1,4 +1,5 @@
-//! `tidings top`: polls a station's `/status` and `/members`, and shows them live.
+//! `tidings top`: polls a station's monitoring pages `/status` and `/members` over HTTP, and shows
+//! them live in the terminal, so that an operator can watch its load and its clients.
 
 mod members;
 mod view;

@@ -1,4 +1,6 @@
-//! Decides where a subscription starts in a kept log (WIRE.md sections 9.10 and 9.11).
+//! Decides where a new subscription starts in a kept (persistent) log, so that a subscriber can
+//! resume or read history, and learns of what it can no longer get (WIRE.md sections 9.10 and
+//! 9.11).
 //!
 //! `Start` holds a request until it can be answered. `locate` says whether the store must first
 //! find a time or count the missed publications, and `finish` returns the answer and the reader's
@@ -7,10 +9,10 @@
 //!
 //! A resume succeeds only if its position belongs to this log and nothing after it was removed.
 //! Otherwise the outcome is `expired`, which the subscriber reports as a gap. A subscription with
-//! credit (`pacing`) then gets what the log still has, and any other starts at the end. If the
-//! retention has removed entries since the time at which a requested history starts, that history
-//! begins with a `skipped`. The time 0 asks only for what the log still has, and gives no
-//! `skipped`.
+//! credit-based flow control (`pacing`) then gets what the log still has, and any other starts at
+//! the end. If the retention has removed entries since the time at which a requested history
+//! starts, that history begins with a `skipped` frame, which reports the loss. The time 0 asks only
+//! for what the log still has, and gives no `skipped`.
 
 use super::reader::{Beginning, View, removed};
 use super::sources::EVERYTHING;

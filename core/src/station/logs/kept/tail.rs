@@ -1,4 +1,5 @@
-//! The newest entries of a kept log. Subscribers that keep up read them without the disk.
+//! Caches the newest entries of a kept (persistent) log in memory, so that subscribers that keep up
+//! need no read from the disk.
 //!
 //! `KeptLog` pushes each entry after its commit, so the numbers are consecutive and a lookup is an
 //! index. The tail stays near `IDLE_BYTES` while all readers keep up, and grows up to its budget

@@ -1,5 +1,6 @@
-//! Adds tallies to what a subscriber reads from a kept log, although its filter does not match
-//! their topic.
+//! Adds tallies (signed manifests) to what a subscriber reads from a kept (persistent) log,
+//! although its filter does not match their topic. With them, it can check that it has missed
+//! nothing.
 //!
 //! A *tally* is a publisher's signed list of what it has sent, and has a topic of its own. A
 //! subscriber that asks for tallies needs them in log order among its other entries, but a store

@@ -1,4 +1,5 @@
-//! The dates of a kept log: stored times, folds, setbacks, horizons and floors.
+//! Dates the entries of a kept (persistent) log, so that retention and replays by time still work
+//! when the wall clock jumps. This header also defines the times that say how complete a log is.
 //!
 //! The store finds and removes entries by their *stored times*, so those must never fall, although
 //! the wall clock can jump. `Timeline` supplies the stored time of each new entry. `Times` is saved
@@ -41,11 +42,12 @@
 //!
 //! # How far a log is complete: horizons
 //!
-//! In a mesh, a peer's publications arrive with a delay. The *horizon of a peer* is the time before
-//! which everything that it has accepted is in this log, or is covered by a *hole*, an entry that
-//! gives its readers a gap. The *horizon of an entry* is the earliest of the peers' horizons, the
-//! holes that are not stored yet, and the wall clock, at the moment when the entry is appended. A
-//! subscriber that has read up to an entry therefore lacks nothing from before its horizon.
+//! In a mesh, the publications of another station, a *peer*, arrive with a delay. The *horizon of a
+//! peer* is the time before which everything that it has accepted is in this log, or is covered by
+//! a *hole*, an entry that gives its readers a gap. The *horizon of an entry* is the earliest of
+//! the peers' horizons, the holes that are not stored yet, and the wall clock, at the moment when
+//! the entry is appended. A subscriber that has read up to an entry therefore lacks nothing from
+//! before its horizon.
 //!
 //! # How far a subscriber has come: floors
 //!

@@ -1,12 +1,14 @@
-//! Reads a realm's history out of a store, and writes one into a new store, without a station.
+//! Reads a realm's history out of a store on disk, and writes one into a new store, without a
+//! running station.
 //!
-//! Backups and uploads use this to move a history between a kept log and a backbone, as a series of
-//! `Piece`s. The caller does the I/O: it carries out the reads of a `LogReader`, or the commits of
-//! a `LogWriter`. The publications keep their order and their times, but get new numbers.
+//! Backups and uploads use this to move a history between a station's own (kept) log and a
+//! backbone, which is a shared log in NATS JetStream. It travels as a series of `Piece`s. The
+//! caller does the I/O: it carries out the reads of a `LogReader`, or the commits of a `LogWriter`.
+//! The publications keep their order and their times, but get new numbers.
 //!
 //! Damage does not stop a transfer. An entry that cannot be read or parsed becomes a *hole*, so the
-//! readers of the new log get a gap there. The new log also records up to which time the old one
-//! had removed entries.
+//! readers of the new log get a notice of loss there. The new log also records up to which time the
+//! old one had removed entries.
 
 use alloc::vec::Vec;
 

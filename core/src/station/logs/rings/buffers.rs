@@ -1,4 +1,5 @@
-//! Encodes log entries into the memory of evicted ones.
+//! Encodes each new entry of a topic's ring buffer into the memory of an evicted one, to keep the
+//! station's heap from growing.
 //!
 //! Allocators keep a heap per thread. Without reuse, a full ring would grow again in the heap of
 //! every thread that appends to it.

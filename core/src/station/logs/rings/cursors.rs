@@ -1,11 +1,12 @@
-//! The rings in memory as a [`Log`]: how a subscription, or *cursor*, starts in them, reads them
-//! and leaves them.
+//! Serves subscriptions from the ring buffers that hold each topic's recent publications in memory.
+//! It implements [`Log`] for them: how a subscription, or *cursor*, starts, reads and leaves.
 //!
 //! `attach` accepts a resume only if the rings still have every matching publication after its
 //! position. Otherwise the outcome is `expired`, which the subscriber reports as a gap. A cursor
-//! with credit then gets what is left, unless that could be older than its pass allows. Any other
-//! starts at the end. Each call of `write` sends a due `progress`, or events from the topic with
-//! the lowest unread offset, or a `skipped` if that topic's next entry cannot be sent.
+//! with credit-based flow control then gets what is left, unless that could be older than its pass
+//! (a temporary permission to read) allows. Any other starts at the end. Each call of `write` sends
+//! a due `progress`, or events from the topic with the lowest unread offset, or a `skipped` if that
+//! topic's next entry cannot be sent.
 //!
 //! A filter's *recording* is the range of offsets during which the station has kept its topics. In
 //! a mesh, the *horizon* is the time up to which the publications of all peers have arrived.

@@ -1,12 +1,14 @@
-//! Encodes consecutive publications of one topic as events, and caches the result.
+//! Encodes consecutive publications of one topic as *events*, the frames that subscribers receive,
+//! and caches the result to make fan-out cheap.
 //!
 //! A *span* is the events from one position. Subscriptions at that position receive the same frames
 //! except for their id. Copying a span and patching the ids costs less than half as much as
 //! encoding each event. The second subscription that reads a span caches it for the following ones.
 //!
 //! The cache holds `CACHED` spans, and replaces the oldest. A subscription uses a span only if it
-//! may receive all of it: nothing in it is evicted, expired or too long, and it fits the credit and
-//! the output. Otherwise the events are encoded one by one, so a miss costs only time.
+//! may receive all of it: nothing in it is evicted, expired or too long, and it fits the
+//! subscriber's flow-control credit and the output. Otherwise the events are encoded one by one, so
+//! a miss costs only time.
 
 use core::ops::Range;
 

@@ -1,4 +1,5 @@
-//! The place of one subscription, or *cursor*, in all rings that its filter matches.
+//! Tracks what one subscription, or *cursor*, has yet to read in the in-memory ring buffers of all
+//! topics that its filter matches, and chooses the topic to send next.
 //!
 //! Each topic has its own ring, but a subscriber resumes from a single offset, which counts the
 //! publications of the whole realm. So the cursor must send its topics in the order of those
@@ -7,8 +8,8 @@
 //! the index called *slot*. An evicted entry stays listed here, so the cursor still visits its ring
 //! and reports the loss.
 //!
-//! For a subscriber that always uses credit (is *always paced*), `Reader` also records when it last
-//! read. Flow control decides from that how long publishers wait for it.
+//! For a subscriber that always limits the station with credit (is *always paced*), `Reader` also
+//! records when it last read. Flow control decides from that how long publishers wait for it.
 
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;

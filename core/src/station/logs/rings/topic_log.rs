@@ -1,4 +1,5 @@
-//! The ring of one topic, and the position of each reader in it.
+//! The ring buffer that holds one topic's recent publications in memory, and the position of each
+//! reader in it. All subscriptions share it, so that none needs a queue of its own.
 //!
 //! A `TopicLog` evicts only its oldest entry, when that has expired or room is needed. So the
 //! entries stay contiguous, and a reader that has fallen out of the ring knows exactly how many it
@@ -6,8 +7,9 @@
 //! `skipped` frame. It also passes entries that are expired, too long or unreadable for that
 //! reader.
 //!
-//! The ring itself never waits for a reader. It tracks the slowest *live* one, so that flow control
-//! can pause publishers before a loss, and the status can warn the operator.
+//! The ring itself never waits for a reader. It tracks the slowest *live* one, which has caught up
+//! once or always uses credit, so that flow control can pause publishers before a loss, and the
+//! status can warn the operator.
 //!
 //! A *position* counts the publications of this topic. An *offset* counts those of the whole realm.
 //! Ages use both clocks, because the monotonic clock can stop during a suspension.

@@ -1,10 +1,12 @@
-//! What the holder of a pass may do (WIRE.md section 16.3). Everything else is refused.
+//! Decides what a node may do with a *pass*, a short-lived permission to read without being a
+//! member (WIRE.md section 16.3). Everything else is refused.
 //!
-//! With a pass, a member whom the realm has made an *inviter* lets another node read. The pass
-//! counts only while it, the inviter's term and the inviter's membership are all valid. Its holder
-//! may subscribe to its own inbox for calls, and to filters that the pass, the inviter's term and
-//! the station's rules for the inviter all allow. It may publish only calls that ask a distributor
-//! for keys. It may ask for presence if the pass names that, and the inviter may ask.
+//! A pass is signed by an *inviter*, a member whose *term* (its record of name and times) allows
+//! that. The pass counts only while it, the inviter's term and the inviter's membership are all
+//! valid. Its holder may subscribe to its own inbox for calls, and to filters that the pass, the
+//! inviter's term and the station's rules for the inviter all allow. It may publish only calls that
+//! ask a *distributor*, the key service, for decryption keys. It may ask who is online (presence)
+//! if the pass names that, and the inviter may ask.
 
 use alloc::string::String;
 

@@ -1,4 +1,5 @@
-//! Adds the history and the records of a backbone to a backup, as ordinary stores in `data/`.
+//! Downloads a station's history and membership records from NATS JetStream into a backup, as
+//! ordinary stores in `data/`.
 //!
 //! A station on a *backbone* keeps its logs and membership records in NATS streams, so a copy of
 //! its folder lacks them. `tidings data backup` calls `add_to`, which builds each store in a

@@ -1,9 +1,10 @@
-//! Checks the keys and lists beside a folder's stores, without which a restored copy is of no use.
+//! Checks the key files, and the files of signed records, that lie beside the databases of a
+//! station's folder or backup. Without them, a restored copy is of no use.
 //!
 //! `tidings data check` calls this after it has checked the databases. An *issuer* is the key of a
 //! realm or an organisation, and its *lists* are the files with the records that it has signed.
-//! `periods` is the file in which a distributor stores the group's keys. A secret that cannot be
-//! checked because of its permissions causes only a warning.
+//! `periods` is the file in which a *distributor*, the key service, stores a group's encryption
+//! keys. A secret that cannot be checked because of its permissions causes only a warning.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};

@@ -1,4 +1,6 @@
-//! Records in a backup that some of the data on NATS could not be downloaded.
+//! Writes and reads `backup-lacks.txt`, which says what a backup could not download from the
+//! *backbone*, the station's storage in NATS JetStream. `tidings data check` and `upload` read it
+//! to recognise an incomplete backup.
 //!
 //! Such a copy still has the folder's keys, so the backup succeeds. But it may also have a log and
 //! records from before the move to the backbone, which must not pass for the present ones.

@@ -1,4 +1,6 @@
-//! Takes the place of `download.rs` and `upload.rs` in a build without NATS.
+//! Takes the place of `download.rs` and `upload.rs` in a build without NATS (the feature
+//! `backbone`), so that `tidings data` still compiles. Both functions return an error that names
+//! the feature.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! The steps with which `tidings data upload` replaces one realm's NATS stream by a local log.
+//! The steps with which `tidings data upload` replaces one realm's NATS stream by a log from the
+//! local disk, to restore a backup or to move a station to NATS.
 //!
 //! If the stream already has publications, the upload copies them to disk (a *save*) and sends them
 //! again after the log. The steps are separate so that the upload can prepare every realm before it

@@ -1,4 +1,6 @@
-//! What `tidings data check` prints for one store, or for one damaged file of keys.
+//! Formats what `tidings data check` prints for one store (a database of publications or of
+//! membership records), or for one damaged file of keys, so that an operator sees what a backup
+//! holds and whether it is intact.
 //!
 //! With `--json`, each is one object. Times are Unix milliseconds, and an unknown value is `null`.
 //!

@@ -1,4 +1,5 @@
-//! The publications that an upload has saved from the stream which it replaces.
+//! Keeps on disk the publications of a NATS stream that `tidings data upload` is about to replace,
+//! so that the upload can send them again and they are not lost.
 //!
 //! Each *save* is an ordinary log in `saved-for-upload/STREAM/NAME/`. That folder is in the backup,
 //! or in the working folder if the backup is read-only. `NAME` has the time of the stream's first

@@ -1,5 +1,5 @@
-//! The flags and settings from which `tidings data backup` and `upload` learn how to reach the NATS
-//! backbone.
+//! The flags and settings from which `tidings data backup` and `upload` learn how to reach the
+//! *backbone*, the NATS JetStream servers on which stations store their logs.
 
 use std::path::{Path, PathBuf};
 

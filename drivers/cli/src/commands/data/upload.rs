@@ -1,13 +1,14 @@
-//! `tidings data upload`: writes a stopped folder's logs and records to a backbone.
+//! `tidings data upload`: writes the logs and membership records of a stopped station, or of a
+//! backup, to NATS JetStream.
 //!
 //! A *backbone* keeps a realm's history in NATS streams. This command moves a station there, or
 //! restores those streams from a backup. It skips a log that is uploaded already. It checks and
 //! prepares the `Replacement` of every stream, and sends the membership records, before it deletes
 //! any stream. A refusal up to then leaves the realms working.
 //!
-//! Readers get a gap where the log is damaged. A restored log also ends with one, because the lost
-//! stream may have had later publications. If the stations have begun another stream since, its
-//! publications are saved first, and follow that gap.
+//! Readers get a *gap*, a notice of possible loss, where the log is damaged. A restored log also
+//! ends with one, because the lost stream may have had later publications. If the stations have
+//! begun another stream since, its publications are saved first, and follow that gap.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

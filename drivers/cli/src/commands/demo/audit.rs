@@ -1,5 +1,6 @@
-//! The part of `tidings demo` in which a station withholds the last facts of an audit log, and the
-//! publisher's signed tally reveals that.
+//! The part of `tidings demo` which shows that a station cannot hide messages unnoticed. A proxy
+//! withholds the last ones of an audit log, and the publisher's *tally*, a signed list of what it
+//! has sent, reveals that to the reader.
 
 use std::time::Duration;
 

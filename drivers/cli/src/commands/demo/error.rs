@@ -1,4 +1,4 @@
-//! The errors for a demo that cannot start.
+//! The errors with which `tidings demo` tells the user why it cannot start, and what to try.
 
 use crate::terminal::exit::{Exit, Failure};
 

@@ -1,5 +1,5 @@
-//! Checks the result of `tidings demo`: each subscriber must have received every published record,
-//! or a notice that covers it.
+//! Checks the result of `tidings demo`: each subscriber must have received every published weather
+//! record, or a notice of loss that covers it.
 
 use serde_json::{Value, json};
 use tidings::{Mode, Notice, WallMs};

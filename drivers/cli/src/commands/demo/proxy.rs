@@ -1,4 +1,6 @@
-//! TCP proxies between nodes and a station, for cutting, recording and censoring links.
+//! The TCP proxies that `tidings demo` puts between its clients and a station. One cuts a
+//! connection to cause an outage. The other records what the station gets to see, and can withhold
+//! its frames to play a dishonest station.
 
 use std::io;
 use std::net::SocketAddr;

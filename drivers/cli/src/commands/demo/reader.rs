@@ -1,5 +1,5 @@
-//! A subscriber of `tidings demo`. A background task records its facts and notices, so that the
-//! demo can check them later.
+//! A subscriber of `tidings demo`. A background task records its messages (*facts*) and its notices
+//! of outages and losses, so that the demo can check them later.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

@@ -1,4 +1,5 @@
-//! The demo's output. A terminal also gets a progress block that is redrawn in place.
+//! Prints the text of `tidings demo` while it runs. A terminal also gets a progress block that is
+//! redrawn in place.
 //!
 //! The progress block fits 40 columns, and all other lines fit 80.
 

@@ -1,5 +1,9 @@
-//! The demo's sealed group: members, a reader without keys, an intruder and a recording of the
-//! station's input.
+//! The part of `tidings demo` that shows end-to-end encryption in a *sealed group*, a set of topics
+//! whose members share keys.
+//!
+//! It checks that a member reads everything across a key rotation, that a reader without keys gets
+//! only notices, and that an intruder's messages are refused. A recording of the station's input
+//! shows that the station never sees an encrypted payload in plaintext.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

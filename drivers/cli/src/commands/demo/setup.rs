@@ -1,4 +1,6 @@
-//! Starts and stops the demo's stations, publishers and subscribers.
+//! Starts and stops the stations (servers), publishers and subscribers of `tidings demo`. In
+//! between, it gives the demo their progress and outages to show, and at the end what each
+//! subscriber has received.
 
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;

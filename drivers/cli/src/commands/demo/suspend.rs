@@ -1,4 +1,5 @@
-//! A runtime thread that can be suspended.
+//! A Tokio runtime on a thread that can be suspended, so that `tidings demo` can show what happens
+//! when a subscriber freezes.
 //!
 //! A suspended node reads no socket and fires no timer. Its stations see it as a stopped process.
 

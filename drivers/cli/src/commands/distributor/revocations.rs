@@ -1,4 +1,5 @@
-//! Adds the members that a realm's own list shows as revoked to a distributor's removed nodes.
+//! Finds the revoked members in the local file of records that a realm's key has signed, so that
+//! the *distributor*, the service that hands out encryption keys, denies them keys.
 //!
 //! The distributor otherwise learns of a revocation only from its stations, and a station that is
 //! dishonest, or was restored from a backup, does not show it.

@@ -1,9 +1,9 @@
 //! Creates, loads and replaces the secret from which a distributor derives its keys.
 //!
-//! A *distributor* gives members the keys of a sealed group. With a secret beside its key file, it
-//! computes the key of each period, so a backup or another host can compute the same one. The
-//! *marker* is a public file which shows that a secret must exist. A *rekey* adds a new secret, and
-//! keeps the old ones for the history.
+//! A *distributor* gives members the keys of a sealed (encrypted) group of topics. With a secret
+//! beside its key file, it computes the key of each period, so a backup or another host can compute
+//! the same one. The *marker* is a public file which shows that a secret must exist. A *rekey* adds
+//! a new secret, and keeps the old ones for the history.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Where an invited member reaches the station.
+//! Chooses the station addresses to write into an invitation, so that the new member can connect
+//! from its own host.
 //!
 //! `tidings invite` starts from the addresses in `operator.toml`, which may work only on this host,
 //! and applies `--host` to them. If the folder has *untrusted stations*, which run elsewhere

@@ -1,4 +1,5 @@
-//! What the invitation of one member and that of a list have in common.
+//! The steps of admitting members to a realm that `tidings invite NAME` and
+//! `tidings invite --names` share.
 //!
 //! To *admit* a node is to sign its membership record and send that to the stations. If none
 //! answers, the record is only *listed*, which means saved beside the realm's key, and `tidings up`

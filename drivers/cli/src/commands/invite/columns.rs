@@ -1,4 +1,5 @@
-//! Finds the names and the ids in a list that has a header.
+//! Finds the columns of members' names and ids in the file of `tidings invite --names`, if it has a
+//! header, so that an operator can pass a spreadsheet's export unchanged.
 //!
 //! A spreadsheet may have a title above its header, and further columns in any order. Those can
 //! hold any text, so the rows below a header with several columns are read as CSV.

@@ -1,8 +1,9 @@
-//! The grant file of an invited member.
+//! Makes the grant file that an invited member needs in order to fetch encryption keys.
 //!
-//! A *grant* is a signed permission, such as the one that a member shows to the distributor to get
-//! the group's keys. `tidings invite` signs that one with the organisation's key. To *list* a grant
-//! is to save a copy beside that key. A *guest* is a member whose invitation ends at a set time.
+//! A *grant* is a signed permission, such as the one that a member shows to the *distributor*, the
+//! key service, to get the keys of an encrypted group of topics. `tidings invite` signs that one
+//! with the organisation's key. To *list* a grant is to save a copy beside that key. A *guest* is a
+//! member whose invitation ends at a set time.
 
 use std::collections::BTreeMap;
 use std::path::Path;

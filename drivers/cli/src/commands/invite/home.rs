@@ -1,8 +1,10 @@
-//! The folder `./NAME` that a member receives, and the file that records its name.
+//! Writes the folder `./NAME` from which an invited member connects, and the file that records its
+//! name.
 //!
-//! `tidings invite` writes the member's key, grant and configuration into this folder, called its
-//! *home*. It fills a *draft* under a temporary name, and renames that at the end. The *id file*
-//! `members/NAME.id` stays in the folder of `tidings up`, and maps the name to the node's id.
+//! `tidings invite` writes the member's key, its *grant* (a signed permission to fetch encryption
+//! keys) and its configuration into this folder, called its *home*. It fills a *draft* under a
+//! temporary name, and renames that at the end. The *id file* `members/NAME.id` stays in the folder
+//! of `tidings up`, and maps the name to the node's id.
 
 use std::fs;
 use std::path::{Path, PathBuf};

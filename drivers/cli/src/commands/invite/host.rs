@@ -1,10 +1,11 @@
-//! `tidings invite --station`: writes the folder of another host of the same realm.
+//! `tidings invite --station`: writes the folder for a further host, so that several stations can
+//! serve the same realm.
 //!
 //! Each such host runs `tidings up` with copies of the realm's keys, and they share one log in
-//! NATS, the *backbone*. The new host gets keys of its own for its station and its distributor, and
-//! that distributor is admitted as a member. The operator's files of both folders then list the new
-//! station. If the realm lacks a setting that several hosts need, the command fails and names the
-//! flags.
+//! NATS, the *backbone*. The new host gets keys of its own for its station and its *distributor*
+//! (the service for encryption keys), and that distributor is admitted as a member. The operator's
+//! files of both folders then list the new station. If the realm lacks a setting that several hosts
+//! need, the command fails and names the flags.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

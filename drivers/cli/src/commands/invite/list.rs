@@ -1,9 +1,10 @@
-//! `tidings invite --list`.
+//! `tidings invite --list`: prints a realm's members with their names, ids and states, so that the
+//! operator can see who has access, and until when.
 //!
 //! With `--json`, each line has `name`, `id`, `state` and `end`. The state is `active`, `lapsed`,
 //! `revoked`, or `ended` for a guest whose time is over. `end` says when the node's access ends or
-//! has ended, in Unix milliseconds, and is `null` if there is no such time. An inviter's line also
-//! has `inviter`, the array of its filters.
+//! has ended, in Unix milliseconds, and is `null` if there is no such time. If a member may let
+//! others read, its line also has `inviter`, the array of the filters that it may pass on.
 
 use std::collections::BTreeMap;
 

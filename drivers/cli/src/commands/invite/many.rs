@@ -1,8 +1,9 @@
-//! `tidings invite --names`: invites all members of a list in one run.
+//! `tidings invite --names`: invites all members that a file names, such as a fleet of devices, in
+//! one run.
 //!
-//! The run checks every line, writes the members' folders, saves each of the keys' lists once, and
-//! then sends the records. If it is killed, the next run takes over the finished folders, and sends
-//! the records of those who are already listed again.
+//! The run checks every line, writes the members' folders, saves the signed membership records and
+//! grants with one write per file, and then sends the records to the stations. If it is killed, the
+//! next run takes over the finished folders, and sends the records that were already saved again.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,7 @@
-//! Admits, renews and revokes the node that has a name.
+//! Carries out `tidings invite NAME`, `--renew` and `--revoke` for a single member of a realm.
+//!
+//! It finds the node (client) that has the name, signs the record that admits or revokes it, and
+//! sends that to the stations. A new member also gets its invitation, as a folder or as JSON.
 
 use std::fs;
 use std::path::{Path, PathBuf};

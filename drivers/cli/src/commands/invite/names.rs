@@ -1,4 +1,5 @@
-//! Members' names, on the command line and in the file of `--names`.
+//! Parses and checks the names that `tidings invite` gives to members, on the command line and in
+//! the file of `--names`.
 //!
 //! That file has one member on each line, as `NAME` or `NAME ID`. Neither a name nor an id can
 //! contain a separator or a quote, so no dialect has to be guessed. If the file is a spreadsheet

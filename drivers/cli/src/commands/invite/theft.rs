@@ -1,4 +1,5 @@
-//! Finds out which key was stolen, if several have had the same name.
+//! Chooses which key `tidings invite --revoke --stolen` bars, if several keys have had the member's
+//! name. A stolen key can never be admitted again, so on a terminal it asks the operator.
 
 use std::io::{self, IsTerminal};
 

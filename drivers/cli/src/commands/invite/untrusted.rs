@@ -1,5 +1,9 @@
 //! `tidings invite --station HOST --untrusted`: writes the folder of a station with none of the
-//! realm's keys. `--renew` and `--revoke` also take the name of such a station.
+//! realm's keys, so that it can run on a host that must not read encrypted messages or admit
+//! members.
+//!
+//! Given the name of such a station, `--renew` writes its settings again, and `--revoke` removes
+//! it.
 
 use std::fs;
 use std::path::Path;

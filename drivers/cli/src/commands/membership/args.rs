@@ -1,4 +1,5 @@
-//! The arguments of `tidings realm`, `tidings org` and `tidings record`.
+//! The arguments of `tidings realm`, `tidings org` and `tidings record`, the commands that manage
+//! membership.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

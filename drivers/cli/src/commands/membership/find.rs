@@ -1,5 +1,6 @@
-//! `tidings record find`: asks the stations about a member, an organisation, one of its delegates
-//! or its distributors.
+//! `tidings record find`: asks the stations for signed membership records, so that an operator can
+//! check what is in effect. It looks up a member, an organisation, one of its *delegates* (nodes
+//! that speak for it) or its *distributors* (services for encryption keys).
 
 use tidings::record::{Query, RecordError, Subject};
 

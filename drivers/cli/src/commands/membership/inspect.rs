@@ -1,5 +1,5 @@
-//! `tidings record list` and `show`: print membership records and grants as text or JSON, so that
-//! an operator can see what has been issued.
+//! `tidings record list` and `show`: print membership records and *grants* (permissions to fetch
+//! encryption keys) as text or JSON, so that an operator can see what has been issued.
 
 use std::ops::Range;
 use std::path::Path;

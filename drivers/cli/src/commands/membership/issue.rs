@@ -1,4 +1,5 @@
-//! Passes the operator's orders to the issuer, and reports what has become of them.
+//! Carries out an operator's admissions and revocations: has the membership records signed, saved
+//! and sent to the stations, and reports the result.
 //!
 //! An *issuer* is the key of a realm or an organisation, with its *list*, the file of the records
 //! that it has signed. An *order* asks it to sign statements, such as an admission or a revocation.

@@ -1,9 +1,11 @@
-//! The key of a realm or an organisation, and the lists of what it has issued.
+//! Opens an *issuer*: the key that signs the membership records of a realm or an organisation, with
+//! the files of what it has signed.
 //!
 //! Membership records expire, so their signer must remember them in order to renew them. A *list*
-//! is a file beside the key that holds them. `KEY.records` has the records and the grants, and
-//! `KEY.terms` has the *terms*, which say when each node was a member. `Issuer` opens these files
-//! for the commands, and `rules` passes them to the core, which decides what to sign.
+//! is a file beside the key that holds them. `KEY.records` has the records and the *grants*
+//! (permissions to fetch encryption keys), and `KEY.terms` has the *terms*, which say when each
+//! node was a member. `Issuer` opens these files for the commands, and `rules` passes them to the
+//! core, which decides what to sign.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,9 +1,10 @@
-//! Warns of records and grants that will lapse although the renewal runs.
+//! Warns the operator of membership records and *grants* (permissions to fetch encryption keys)
+//! that will expire although the renewal runs, before members lose their access.
 //!
 //! The *renewal* signs membership records again before they expire, and calls `check` at the start
-//! of each round. It cannot help in three cases: a grant ends and no distributor extends it, a
-//! record is too old to be renewed, or the rounds are too far apart. Each warning is logged once
-//! for as long as its text stays the same.
+//! of each round. It cannot help in three cases: a grant ends and no key service (*distributor*)
+//! extends it, a record is too old to be renewed, or the rounds are too far apart. Each warning is
+//! logged once for as long as its text stays the same.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,5 @@
-//! A file with the latest records that one key has signed: `KEY.records` or `KEY.terms`.
+//! Reads and updates a *list*, the file with the latest membership records that one key has signed:
+//! `KEY.records` or `KEY.terms`. The signer needs it to renew those records before they expire.
 //!
 //! The file is JSON, and holds no secret. Every change merges into it under a lock, so an operator
 //! can admit and revoke while a renewal runs.

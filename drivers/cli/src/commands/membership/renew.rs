@@ -1,4 +1,5 @@
-//! `tidings record renew`: extends short-lived records, and restores any that a station has lost.
+//! `tidings record renew`: signs membership records again before they expire, so that members keep
+//! their access, and restores any that a station has lost.
 //!
 //! `tidings up` runs the same `Renewal`. Each signing key has a node of its own. A *round* connects
 //! those nodes, renews the membership records, and then the *terms*, which say when each node was a

@@ -1,4 +1,5 @@
-//! Carries out an issuer's lookups and submissions, and reports what the stations answer.
+//! Looks up and submits membership records at the stations for the commands that sign them, and
+//! reports what the stations answer.
 //!
 //! An *issuer* signs membership records. Its rules are in the core, which has no network, so they
 //! return a *job*: a series of steps that each ask to find or to submit records. `Stations::run`

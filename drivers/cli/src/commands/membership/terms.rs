@@ -1,5 +1,8 @@
-//! Reads `KEY.terms`, the file in which a realm's key records when each node was a member, and
-//! under which name.
+//! Creates and reads `KEY.terms`, the file of *terms*, in which a realm's key records when each
+//! node was a member, and under which name.
+//!
+//! The commands use it to map between names and nodes, and to keep a former member from returning
+//! under a name that another member has.
 
 use std::collections::{BTreeMap, BTreeSet};
 

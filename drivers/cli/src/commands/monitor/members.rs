@@ -1,5 +1,5 @@
-//! Builds the JSON of `/members`, which lists the members of a station's realms and their
-//! connections, one page at a time.
+//! Builds the JSON of the monitoring page `/members`, from which an operator or `tidings top` sees
+//! the members of a station's realms and their connections, one page at a time.
 
 use std::net::SocketAddr;
 

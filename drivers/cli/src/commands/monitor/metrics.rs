@@ -1,4 +1,5 @@
-//! Formats a snapshot of a station for `/metrics`, in the Prometheus text format.
+//! Formats `/metrics` in the Prometheus text format, for a station, for the service that renews
+//! membership records, or for both.
 //!
 //! Label values are reason codes, table names, the version, and configured peers and realms. Nodes
 //! cannot add a series.

@@ -1,4 +1,5 @@
-//! Sends publications with back-pressure, and records their outcomes in the ledger.
+//! Sends the publications of `tidings pub` and `tidings bench` with back-pressure, and counts the
+//! stations' answers in the *ledger*, the totals that a run reports at its end.
 //!
 //! The node resends what it has taken. This file gives it no new input during an outage, because
 //! that input would start to expire, and its fate would become unknown.

@@ -1,4 +1,5 @@
-//! Assembles JSON values from lines. A value may span lines, and a line may hold several values.
+//! Assembles JSON values from the input lines of `tidings pub`, so that each value becomes one
+//! publication. A value may span lines, and a line may hold several values.
 //!
 //! A line is accepted or rejected as a whole, so `404 not found` never yields the number 404. After
 //! an error, parsing restarts on the second line of the broken value, so a truncated line does not

@@ -1,4 +1,5 @@
-//! The closing ledger of a publisher, and its progress display.
+//! Counts the outcomes of what `tidings pub` sends, so that the user learns whether the stations
+//! accepted everything, and shows the progress.
 //!
 //! The *ledger* is the line of counts with which `tidings pub` ends. It accounts for each *record*,
 //! which is one unit of the input, and chooses the exit code. The counts are in cells, because the

@@ -1,5 +1,5 @@
-//! `tidings pub` with an outbox: stores each record on disk, and at the end of the input waits
-//! while the outbox sends them.
+//! `tidings pub` with an *outbox*, a folder in which publications outlast an outage or a restart.
+//! It stores each unit of the input there, and at the end waits while the outbox sends them.
 
 use tidings::Publish;
 use tidings_common::node::{self as steps, STALLED, TICK};

@@ -1,4 +1,5 @@
-//! Tells the operator when a peer connects, fails, falls behind or has other rules.
+//! Logs when a *peer*, another station of the mesh, connects, fails, falls behind or has different
+//! access rules, so that the operator notices a fault between stations.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Takes over the peers and the access rules of a changed configuration file.
+//! Applies the *peers* (the other stations of the mesh) and the access rules of a changed
+//! configuration file, so that an operator can change them without a restart.
 //!
 //! With `--reload`, a running station does this on SIGHUP. It first checks that it could have
 //! started with the new peers and rules. If not, it logs why and changes nothing. Any other changed

@@ -1,10 +1,11 @@
-//! The *ledger* of `sub`: its closing line of counts, and whether anything may be missing.
+//! Counts what `tidings sub` has received and whether anything may be missing, for the *ledger*,
+//! the line of totals with which it ends.
 //!
 //! The core promises a notice for every loss. The audit checks that by tracking the sequence
-//! numbers in the stream itself, with one *lane* for each publisher, topic and epoch. A number that
-//! the stream passes without a fact or a notice is a *hole*. In ordered mode, the holes that no
-//! reported drop explains count as silently lost. At `MAX_LANES`, the audit closes some lanes, and
-//! keeps only their totals.
+//! numbers in the stream itself, with one *lane* for each publisher, topic and epoch (run of the
+//! publisher). A number that the stream passes without a *fact* (a delivered message) or a notice
+//! is a *hole*. In ordered mode, the holes that no reported drop explains count as silently lost.
+//! At `MAX_LANES`, the audit closes some lanes, and keeps only their totals.
 //!
 //! Only refused, superseded and expired facts are taken from the core's status, because they never
 //! appear in the stream.

@@ -1,9 +1,10 @@
-//! The positions of `sub --resume` that wait until the output before them has been consumed.
+//! Queues the read positions that `tidings sub --resume` saves for its next run, until the output
+//! before each has been consumed.
 //!
-//! A printed fact may still be in a buffer or a pipe, and a position that was saved too early would
-//! skip it in the next run. So each position is queued with the number of bytes printed so far, and
-//! `advance` releases it when that many have been consumed. Beyond `MAX_BYTES`, a new position
-//! replaces the newest one. The next run may then repeat more facts, but misses none.
+//! A printed message may still be in a buffer or a pipe, and a position that was saved too early
+//! would skip it in the next run. So each position is queued with the number of bytes printed so
+//! far, and `advance` releases it when that many have been consumed. Beyond `MAX_BYTES`, a new
+//! position replaces the newest one. The next run may then repeat more messages, but misses none.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,5 @@
-//! Lets the next run of `sub --resume` complete a write that was cut short.
+//! Lets the next run of `tidings sub --resume` complete a write that was cut short, so that a
+//! killed process leaves no partial message in its output file.
 //!
 //! Before each write to an output file, `sub` copies the bytes and their offset to the file
 //! `POSITIONS.writing`. If the output later ends with the first part of those bytes, the next run

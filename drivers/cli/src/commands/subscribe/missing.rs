@@ -1,4 +1,5 @@
-//! The numbers of one sequence that neither arrived nor were reported in a notice.
+//! The sequence numbers of one publisher on one topic that `tidings sub` has neither received nor
+//! seen reported as lost. It tracks them to detect a silent loss.
 //!
 //! The audit of `sub` inserts a range when the stream jumps over it, and removes the numbers that
 //! are accounted for later. The rest enters its count of silent losses. A range beyond `MAX_RANGES`

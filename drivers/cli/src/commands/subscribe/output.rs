@@ -1,4 +1,5 @@
-//! The standard output of `sub`. A thread writes it, so a slow reader cannot block signals.
+//! Writes the standard output of `tidings sub` on a thread, so that a slow reader cannot block
+//! signals. It also tracks how much that reader has taken, so that `--resume` skips nothing unread.
 //!
 //! Offsets count the bytes of this run. Output is first *produced*, then *written* to the operating
 //! system, then *consumed*. The last two differ only for a pipe.

@@ -1,9 +1,10 @@
-//! Saves the position of `sub --resume`.
+//! Saves how far `tidings sub --resume` has read, its *position*, so that the next run continues
+//! there.
 //!
-//! A library's reader commits when its program says so. For `sub`, a fact is done only when its
+//! A library's reader commits when its program says so. For `sub`, a message is done only when its
 //! output has been consumed or synced, so each position waits here until the output has reached it.
-//! The file therefore never passes a fact that could still be lost. If a sync fails, the run ends
-//! and saves nothing more, and the next run repeats the facts since the last save.
+//! The file therefore never passes a message that could still be lost. If a sync fails, the run
+//! ends and saves nothing more, and the next run repeats the messages since the last save.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Formats the facts and notices that `sub` prints. Times are shown in UTC.
+//! Formats what `tidings sub` prints, as text or JSON: the *facts* (verified messages), and the
+//! *notices* of a possible loss or a change of state. Times are shown in UTC.
 //!
 //! Control characters are escaped on a terminal. In a pipe, a text with line breaks spans several
 //! lines, unless the output is JSON or names the publisher.

@@ -1,9 +1,12 @@
-//! The main loop of `sub`: moves items from the subscription to the output, and ends the run.
+//! The main loop of `tidings sub`: moves *facts* (verified messages) and notices from the
+//! subscription to the output, and ends the run.
 //!
-//! A slow output fills the reader's queue. The node then withholds credit.
+//! A slow output fills the reader's queue. The node then withholds credit, so the station stops
+//! sending.
 //!
-//! Each item goes to the `Printer`, and to the `Audit`, which counts for the closing ledger. With
-//! `--resume`, `Position` saves a position once the output before it has been consumed.
+//! Each item goes to the `Printer`, and to the `Audit`, which counts for the *ledger*, the closing
+//! line of totals. With `--resume`, `Position` saves a position once the output before it has been
+//! consumed.
 //!
 //! After a signal, an error or the last wanted fact, the run ends in the same order: it takes a
 //! last checkpoint, closes the node, waits for the output, saves the position and logs the ledger.

@@ -1,8 +1,9 @@
-//! Ends `sub --until-now` or `sub --until` with an error if the history does not arrive.
+//! Ends `tidings sub --until-now` or `--until` with an error if the requested history does not
+//! arrive, so that a script does not wait for ever.
 //!
 //! The run fails if no station has served the subscription for the time of `--wait`, or if its
-//! station has lacked a peer's publications for that long. Without those flags, `sub` has no end to
-//! reach, and retries indefinitely.
+//! station has lacked another station's publications for that long. Without those flags, `sub` has
+//! no end to reach, and retries indefinitely.
 
 use tidings::SubscriptionStatus;
 use tidings::code::SubscribeRefusal;

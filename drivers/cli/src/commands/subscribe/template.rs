@@ -1,5 +1,5 @@
 //! Parses the template of `sub --format`, such as `{time} {topic} {payload}`, and fills it in for
-//! each fact.
+//! each received message.
 
 use std::io::Write;
 

@@ -1,4 +1,5 @@
-//! A copy of a station's members, which `top` refreshes one page at a time to spare the station.
+//! A copy of a station's list of members (admitted clients), which `tidings top` refreshes one page
+//! at a time to spare the station. It also selects the rows to show, with the most lag first.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

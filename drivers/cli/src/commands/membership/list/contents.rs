@@ -1,5 +1,5 @@
-//! The parsed contents of an issuer's list, the file with the records and grants that its key has
-//! signed.
+//! Parses, searches and changes in memory the contents of a *list*, the file in which a signing key
+//! keeps its membership records and *grants* (permissions to fetch encryption keys) for renewal.
 //!
 //! A list can be long, so each record is verified only when it is first needed.
 
