@@ -1,4 +1,5 @@
-//! The formats of the files that only the command uses. The library has the others.
+//! Gives the subcommands one place for their file handling: `keyfile` selects the key of a run, and
+//! the readers of text, TOML and signed files are re-exported from the library.
 
 pub(crate) mod keyfile;
 

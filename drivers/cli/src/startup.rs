@@ -1,4 +1,5 @@
-//! Starts nodes and stations from their settings.
+//! Starts the nodes (clients) and stations (servers) of the `tidings` command from the values that
+//! `settings` has read, so that all subcommands start them in the same way.
 
 #[cfg_attr(not(feature = "backbone"), path = "startup/no_backbone.rs")]
 pub(crate) mod backbone;

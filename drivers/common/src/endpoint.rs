@@ -1,4 +1,5 @@
-//! Opens an [`Endpoint`] for a driver of your own, and keeps its state in files.
+//! Opens an [`Endpoint`] for a driver of your own, and keeps its state in files. An endpoint is a
+//! whole node (client) without I/O, and a driver is the loop that gives it sockets and clocks.
 //!
 //! The page `tidings::manual::driver` explains the loop. The files are those of the tokio
 //! and mio drivers and of the command, so each continues where another has stopped.

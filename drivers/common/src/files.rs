@@ -1,4 +1,7 @@
-//! The files of the `tidings` command, for programs (feature `files`).
+//! Lets programs read and write the same key, state and configuration files as the `tidings`
+//! command (feature `files`). In the table, *group keys* encrypt topics, a *distributor* serves
+//! such keys, *sources* are the publishers that a subscriber accepts, and *positions* say how far
+//! it has read.
 //!
 //! | File | Flag | Read with | Write with |
 //! |---|---|---|---|

@@ -1,4 +1,5 @@
-//! The syntax that all files share: text, TOML, values and secrets.
+//! The parsers and helpers that the key, state and configuration files share, so that all accept
+//! the same text encoding, TOML and values, and protect secrets in the same way.
 //!
 //! This module serves `files` and the `tidings` command. It is not part of the public interface.
 

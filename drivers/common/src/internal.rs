@@ -1,4 +1,5 @@
-//! Plumbing for the command and the bindings. It is not part of the public interface.
+//! Exports the helpers that the `tidings` command and the language bindings need from this crate's
+//! private modules. It is not part of the public interface.
 
 #[cfg(feature = "log-store")]
 pub mod logs;

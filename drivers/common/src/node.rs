@@ -1,4 +1,6 @@
-//! The parts of a node that all drivers share.
+//! The parts of a node (client) that all drivers share, such as opening, sending, reading and
+//! getting keys. A *driver* gives the sans-IO core its sockets and clocks, and with these parts it
+//! behaves like the others.
 //!
 //! This module serves the drivers of this project. It is not part of the public interface.
 

@@ -1,4 +1,5 @@
-//! The databases: a station's kept logs and records, and a node's outbox.
+//! The databases: a station's message logs and membership records, and a node's outbox of unsent
+//! messages.
 //!
 //! The core decides what to store, and these modules do the blocking I/O for it. `log_store` and
 //! `outbox_store` share the checksummed tables of `sqlite`, while `record_store` uses redb.

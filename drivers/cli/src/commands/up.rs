@@ -1,8 +1,9 @@
-//! `tidings up`: runs the station, the renewal and the distributor of one folder.
+//! `tidings up`: runs everything that a private realm (a namespace of topics for members only)
+//! needs, in one process and from one folder: its station (server), renewal and distributor.
 //!
 //! The folder has a realm's keys, settings and data. The *renewal* signs the realm's membership
-//! records again before they expire, and the *distributor* gives members the group's keys. These
-//! two are the *services*, which connect to the station as nodes.
+//! records again before they expire, and the *distributor* gives members the keys that encrypt
+//! their topics. These two are the *services*, which connect to the station as nodes.
 //!
 //! `run` locks and completes the folder, starts the station, saves the settings that later runs and
 //! invitations need, and runs the services until a signal. A run with `--alone` is a *drill*, which

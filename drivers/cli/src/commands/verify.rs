@@ -1,4 +1,8 @@
-//! `tidings verify`: checks files of signed facts, and prints the ranges that they prove.
+//! `tidings verify`: checks files of signed facts (received messages), as `sub --json --signed`
+//! exports them, so that an auditor need not trust whoever made the export.
+//!
+//! It prints the ranges of each publisher's sequence numbers that the files prove complete. `Audit`
+//! does the check, and this file has the flags, the messages and the exit code.
 
 mod input;
 mod report;

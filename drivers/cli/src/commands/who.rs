@@ -1,7 +1,9 @@
-//! `tidings who`: lists the members of a private realm, and whether each is connected.
+//! `tidings who`: lists the members of a private realm (a namespace of topics for members only),
+//! and whether each is connected. With `--follow`, it then prints each change.
 //!
-//! The node waits for no keys, so it needs no distributor. With the folder of `tidings up`, it
-//! asks with the realm's own key, which needs no rule at the stations.
+//! The command waits for no decryption keys, so it needs no distributor (key server). With the
+//! folder of `tidings up`, it asks with the realm's own key, which needs no `--presence` rule at
+//! the stations.
 
 mod operator;
 mod rows;

@@ -1,6 +1,8 @@
-//! Collects the settings that the command only passes on to the core.
+//! Collects the settings that the command only passes on to the core library, from flags and from
+//! the configuration file.
 //!
 //! Each is stored as a call of the core's setter, so the command needs no field of its own for it.
+//! Two collections can be compared, to find the keys that differ.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,4 +1,6 @@
-//! The flags with which `sub` and `verify` require a proof of completeness.
+//! The flags `--complete` and `--complete-from`, with which `tidings sub` and `tidings verify`
+//! require a proof that no message is missing. The proof comes from *tallies*, the signed lists of
+//! what each publisher has sent.
 
 use clap::Args;
 use tidings::tally::Demand;

@@ -1,4 +1,5 @@
-//! The configuration file of stations and nodes (`--config FILE`).
+//! Loads and validates the TOML configuration file (`--config FILE`) of stations (servers) and
+//! nodes (clients).
 //!
 //! Keys have the names of the core's settings. Paths are relative to the file's folder. Any error
 //! in the file prevents the start.

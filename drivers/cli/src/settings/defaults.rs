@@ -1,4 +1,6 @@
-//! Adjusts defaults that would contradict a key in the file. Keys that the file sets never change.
+//! Adjusts a station's default frame sizes and connection limits where they would contradict a key
+//! in the configuration file, so that an operator can set one limit without the related ones. Keys
+//! that the file sets never change.
 
 use tidings::StationLimits;
 use tidings::wire::MIN_MAX_FRAME;

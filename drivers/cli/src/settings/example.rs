@@ -1,4 +1,5 @@
-//! The output of `tidings config example`. A test compares its values with the defaults.
+//! The text that `tidings config example` prints: a commented configuration file that shows
+//! operators every key with its default. A test compares its values with the defaults.
 
 /// Keys without a default are commented out.
 pub(crate) const TEXT: &str = r#"# Settings of a tidings station and node. Every key is optional, and the defaults are shown.

@@ -1,5 +1,9 @@
-//! The settings for the realms that a station stores on disk: which ones, for how long and up to
-//! what size. They come from flags and from `[station]`.
+//! The settings for the realms (namespaces of topics) that a station *keeps*, which means that it
+//! stores their messages on disk. They come from flags and from `[station]`.
+//!
+//! They say which realms are kept, for how long and up to what size, what a full realm does, and
+//! how much one publisher may add in a day. They also select the topics whose newest message
+//! outlasts those limits, and say how long `tidings up` keeps the keys that decrypt old messages.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

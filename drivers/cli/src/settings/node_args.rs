@@ -1,4 +1,6 @@
-//! The flags of every subcommand that runs a node.
+//! The flags that every subcommand with a node (client) shares, such as its stations, key and
+//! timeouts. This file also merges them with the configuration file, over which they take
+//! precedence.
 
 use std::path::PathBuf;
 use std::time::Duration;

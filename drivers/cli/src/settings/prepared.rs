@@ -1,7 +1,9 @@
-//! Completes a read-only `station.toml` that was prepared before its folder of `tidings up`.
+//! Completes a read-only `station.toml` that an operator has prepared before the first run of
+//! `tidings up` in its folder.
 //!
-//! Such a file cannot name the realm's key, and `up` cannot add that. `up` therefore writes its own
-//! settings to `station.toml.defaults`, from where they fill the keys that the prepared file lacks.
+//! Such a file cannot name the realm's key, which that run creates, and `up` cannot add that. `up`
+//! therefore writes its own settings to `station.toml.defaults`, from where they fill the keys that
+//! the prepared file lacks.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Who may ask a station which members are connected, as a flag and as a key of `[station]`.
+//! Reads, checks and applies the rules for who may ask a station which members are connected, as
+//! `tidings who` does. They come from `--presence` and from the key `presence` of `[station]`.
 
 use clap::Args;
 use tidings::{AccessRules, Admission, KeyId, RealmId};

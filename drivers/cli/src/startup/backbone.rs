@@ -1,4 +1,6 @@
-//! Starts a station that keeps its logs in NATS JetStream (a *backbone*).
+//! Starts a station that keeps its logs in NATS JetStream (a *backbone*), so that several stations
+//! can share them. It checks the settings and waits for NATS. For `tidings up`, it also checks the
+//! streams against what the folder remembers of them.
 
 mod limits;
 pub(crate) mod past;

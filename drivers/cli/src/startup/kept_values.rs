@@ -1,4 +1,8 @@
-//! Applies `--keep-last` and `--forget-last` to a log, and tells the operator what it then keeps.
+//! Applies `--keep-last` and `--forget-last` to a station's message log at the start, and tells the
+//! operator what the log then keeps.
+//!
+//! These flags add and remove topic filters. The newest message of each matching topic, its *last
+//! value*, outlasts the log's age and size limits, so that a rarely changed setting is not lost.
 
 use tidings_common::internal::logs::{forget_lost_topics, has_lost_topics, values_beyond_log};
 use tidings_common::{LogStore, LogStoreError};

@@ -1,4 +1,8 @@
-//! Opens the logs of a data folder, and tells the operator what each will keep.
+//! Opens the message log of each kept (persistent) realm in a station's data folder, and decides
+//! its age and size limits from the settings and from those that the log remembers.
+//!
+//! It tells the operator what each log will keep, and warns if a lower limit removes entries. It
+//! also marks the folder's other logs, which will miss the publications of this run.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,6 @@
-//! Takes the place of `backbone.rs` in a build without NATS.
+//! Takes the place of `backbone.rs` in a build without NATS, so that its callers compile unchanged.
+//! Starting a station on a backbone (logs in NATS JetStream) then fails with a message about the
+//! missing feature.
 
 use tidings_tokio::{StationServer, StationServerBuilder};
 

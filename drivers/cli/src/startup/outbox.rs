@@ -1,5 +1,6 @@
-//! Ends a run that has an outbox: waits while the stored facts are sent, and then syncs and closes
-//! the outbox.
+//! Ends a run that has an *outbox*, the folder in which messages wait until a station accepts them.
+//! It waits while they are being sent, and then syncs and closes the outbox, so that a later run
+//! can send the rest.
 
 use std::time::Duration;
 

@@ -1,7 +1,9 @@
-//! Selects the sealed groups of a `pub` or `sub` run, and waits for their keys.
+//! Selects the sealed groups of a `pub` or `sub` run, and waits for their keys. A *sealed group* is
+//! the set of topics under one prefix, which are encrypted end to end.
 //!
 //! A library's node joins every group of its configuration. A run has only one topic or filter, so
-//! it leaves out the groups that cannot concern it, and does not depend on their distributor.
+//! it leaves out the groups that cannot concern it, and does not depend on their distributor (key
+//! server).
 
 use std::path::Path;
 

@@ -1,4 +1,8 @@
-//! Starts a station on its backbone, on its data folder, or in memory.
+//! Starts a station (server) with the storage that its settings select: a backbone (logs in NATS
+//! JetStream), its data folder, or only memory.
+//!
+//! It also creates a key for a station that needs the same id after a restart, and warns of access
+//! rules that have no effect or leave the station open to anyone.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,6 @@
-//! Sends the drivers' `tracing` events to standard error.
+//! Sends the drivers' `tracing` events to standard error, as text or as JSON. `--verbose` or
+//! `RUST_LOG` selects how much is shown, down to single frames, and a rate limit keeps one log
+//! statement from flooding the output.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};

@@ -1,5 +1,6 @@
-//! Puts into words how far a publisher's facts are proved complete, or why they are not, for `sub`
-//! and `verify`.
+//! Puts into words for which time a publisher's messages are proved complete, or why they are not,
+//! so that `tidings sub` and `tidings verify` say the same. A proof comes from the publisher's
+//! *tallies*, the signed lists of what it has sent.
 
 use tidings::code::UnprovenReason;
 use tidings::tally::Proof;

@@ -1,5 +1,6 @@
-//! Strict JSON parsing. Duplicate keys and oversized integers are errors, because the usual
-//! handling would silently change the data. `serde_json` limits nesting to 128 levels.
+//! Parses the JSON input of `tidings pub` strictly. Duplicate keys and oversized integers are
+//! errors, because the usual handling would silently change the data. `serde_json` limits nesting
+//! to 128 levels.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -1,4 +1,5 @@
-//! Converts between CBOR payloads and plain text.
+//! Converts between the CBOR that messages carry and what the command reads and prints. It encodes
+//! text and bytes as payloads, and writes a payload as plain text, raw bytes or JSON.
 
 use minicbor::Decoder;
 use minicbor::data::Type;

@@ -1,5 +1,6 @@
-//! Selects the realm of a run, which is the one given by a flag or else the first segment of the
-//! topic. It also merges the keys of `--trust` with those of the file.
+//! Selects the realm (namespace of topics) of a run, which is the one given by a flag or else the
+//! first segment of the topic. It also merges the realms' public keys from `--trust` with those of
+//! the configuration file.
 
 use std::collections::BTreeMap;
 

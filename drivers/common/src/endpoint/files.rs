@@ -1,5 +1,8 @@
-//! Stores an endpoint's epochs and reading positions in files, for a custom driver. The endpoint
-//! does no I/O, and only requests these writes.
+//! Stores the state of an endpoint (a client without I/O) in files, for a custom driver. The
+//! endpoint only requests these writes.
+//!
+//! Its *epochs* tell a publisher's runs apart, so that a restart reuses no sequence number. Its
+//! reading *positions* let a subscriber resume where it has stopped.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Where a member's grants come from, and which of them it shows to the distributor.
+//! Reads a member's grants from a file or an invitation, and selects those that it shows to the
+//! distributor (key server) to get the keys of encrypted topics.
 //!
 //! A *grant* is a signed permission to get a group's keys from the *distributor*. A *pass* lets a
 //! node that is no member read for a short time. Its holder shows it together with the grants of

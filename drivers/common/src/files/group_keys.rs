@@ -1,4 +1,5 @@
-//! The group keys file: TOML with one `[[group]]` per shared secret.
+//! Creates and loads the group keys file: TOML with one `[[group]]` per shared secret. A *group* is
+//! the set of topics under one prefix, which are sealed (encrypted) end to end.
 //!
 //! All members derive the same keys from the file, without a key server. Anyone with the file can
 //! read all past and future publications sealed with it, so removing a member takes a new secret.

@@ -1,4 +1,6 @@
-//! Secret key files and their epoch files.
+//! Creates and loads the file with a node's secret Ed25519 key, which is its identity. It also
+//! creates the *epoch file* beside it, which keeps a publisher from reusing sequence numbers after
+//! a restart.
 //!
 //! A key file is one line: `tidings-key-v1 ed25519 ` and the seed as 64 hex digits.
 

@@ -1,5 +1,5 @@
-//! The file in which a distributor stores a group's keys, so that facts remain readable after it
-//! restarts.
+//! The file in which a distributor (key server) stores the keys of a group of encrypted topics, so
+//! that their messages remain readable after it restarts.
 //!
 //! It is one line: `tidings-periods-v1`, a space, and in hex a snapshot followed by its SHA-256.
 

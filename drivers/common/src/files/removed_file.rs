@@ -1,5 +1,5 @@
-//! The file that lists the nodes to which a distributor gives no group keys, so that a removal
-//! survives a restart.
+//! The file that lists the nodes to which a distributor (key server) gives no decryption keys, so
+//! that a removal survives a restart.
 //!
 //! The distributor's error type is here too, because most of its causes concern this file.
 

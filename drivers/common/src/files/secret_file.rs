@@ -1,4 +1,6 @@
-//! The file from which a distributor derives its keys, and the marker that says that it must exist.
+//! Creates, reads and extends the file of secrets from which a distributor (key server) derives the
+//! keys that seal (encrypt) messages. A *rekey* adds a secret. A second file, the *marker*, makes a
+//! lost or outdated file an error, so that the distributor does not start with the wrong keys.
 //!
 //! Each line is one secret, the newest first. A comment is a line that starts with `#`, and has no
 //! secret.

@@ -1,6 +1,8 @@
-//! The file of `tidings verify --save-keys`: the subkeys that open the facts of an export.
+//! Reads and writes the file of `tidings verify --save-keys`. It holds the subkeys that decrypt an
+//! export of signed messages, so that a later check needs no key server.
 //!
-//! A subkey opens what one publisher has sealed in one key period. The file is text:
+//! A subkey decrypts what one publisher has sealed (encrypted) in one key period, the time between
+//! two rotations of the key. The file is text:
 //!
 //! ```text
 //! tidings-subkeys-v1
@@ -14,8 +16,9 @@
 //! but the policy are hex. The digest covers the lines before it, as they were written. Spaces
 //! between words, empty lines and comments that start with `#` do not count.
 //!
-//! A `#term` is that of a former member, with the Unix milliseconds at which the stations had no
-//! newer one. Releases before 0.1.6 take it for a comment, so it has its own digest of both values.
+//! A `#term` is the signed record of when a former member belonged to the realm, with the Unix
+//! milliseconds at which the stations had no newer one. Releases before 0.1.6 take it for a
+//! comment, so it has its own digest of both values.
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,5 @@
-//! Parses the values that users type. Flags and files accept the same forms.
+//! Parses the values that users type, such as durations, sizes, ids and paths. Flags and files
+//! accept the same forms. It also formats counts and durations for output.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

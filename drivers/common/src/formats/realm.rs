@@ -1,4 +1,5 @@
-//! Parses realm names and `REALM=VALUE` settings, and turns a name into the realm's id.
+//! Parses realm names and `REALM=VALUE` settings, and turns a name into the realm's id. A *realm*
+//! is a namespace of topics, which their first segment names.
 
 use std::collections::BTreeMap;
 

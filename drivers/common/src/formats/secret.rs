@@ -1,4 +1,5 @@
-//! Files that hold a secret. Only their owner may read them, and no key is overwritten by mistake.
+//! Writes and reads the files that hold a secret, such as a key. Only their owner may read them,
+//! and no key is overwritten by mistake.
 
 use std::fs::OpenOptions;
 use std::io::Write;

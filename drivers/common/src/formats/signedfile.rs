@@ -1,4 +1,6 @@
-//! Text files of records and grants.
+//! Reads and formats the text files in which operators pass on signed objects: *records*, which are
+//! statements about membership, and *grants*, which entitle a member to decryption keys. It also
+//! selects the grants that are valid for a node now.
 //!
 //! Each line has a tag, a space and one signed object in hex. Blank lines and lines that start with
 //! `#` are ignored, so files can be concatenated and annotated.

@@ -1,4 +1,6 @@
-//! What the command needs to know of a log's files and of its kept values.
+//! Gives the `tidings` command access to details of a station's message logs that are not part of
+//! the public interface: their files, and the state of their *kept values*. Those are the newest
+//! messages of selected topics, which outlast a log's age and size limits.
 
 pub use crate::store::log_store::{log_file, realms_in};
 use crate::{LogStore, LogStoreError};

@@ -1,4 +1,5 @@
-//! Moves the bytes of one link between its transport and the core.
+//! Moves the bytes of one link (a connection that carries frames) between its socket and the
+//! sans-IO core.
 //!
 //! The tokio and mio drivers both keep a `LinkTask` for each link, and add only the waiting. It
 //! reads again only when the core has taken the previous input. If the core or the driver pauses,

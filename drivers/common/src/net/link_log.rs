@@ -1,4 +1,5 @@
-//! Logs links as they come up and go down.
+//! Logs when a link (an authenticated connection) comes up and goes down, with the peer's id, its
+//! address and the reason for the end, so that all drivers write the same lines.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,6 @@
-//! The address of a station's WebSocket listener (WIRE.md section 8.1).
+//! Parses the `ws://` or `wss://` address of a station's WebSocket listener (WIRE.md section 8.1).
+//! It yields both the URL that a client opens and the address of the TLS stream that runs inside
+//! the WebSocket's messages.
 
 use core::fmt;
 

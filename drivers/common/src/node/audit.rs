@@ -1,14 +1,15 @@
-//! The whole check of a signed export, as `tidings verify` and the language packages run it.
+//! Checks that exported messages are authentic and that none is missing among them.
+//! `tidings verify` and the language packages all run this check.
 //!
-//! A [`Verifier`] judges the lines. This module gives it keys from files and from a distributor,
-//! and the current terms from the stations. Its calls block.
+//! A [`Verifier`] judges the lines. This module gives it keys from files and from a distributor
+//! (key server), and the current terms from the stations. Its calls block.
 //!
-//! An *export* is a file of signed facts, one per line, and a *term* is the record of when a
-//! publisher was a member. `Audit::new` reads the key files, the caller starts a node if `settings`
-//! asks for one, and `run` reads the export. A key that cannot be fetched ends the check with an
-//! error that does not blame the file. So does a failed lookup of terms if only invited publishers
-//! are accepted, while otherwise the report gets a remark. Keys are saved only if the export
-//! passes.
+//! An *export* is a file of signed facts (received messages), one per line, and a *term* is the
+//! record of when a publisher was a member. `Audit::new` reads the key files, the caller starts a
+//! node if `settings` asks for one, and `run` reads the export. A key that cannot be fetched ends
+//! the check with an error that does not blame the file. So does a failed lookup of terms if only
+//! invited publishers are accepted, while otherwise the report gets a remark. Keys are saved only
+//! if the export passes.
 
 mod files;
 mod remote;

@@ -1,4 +1,5 @@
-//! The handles for calls that all drivers share.
+//! The handles through which a program awaits or answers a call (request and reply), in all
+//! drivers.
 //!
 //! A *call* is a request to another node's procedure, with one reply. The client keeps its state,
 //! and these handles release that state when the program drops them. They reach the client through

@@ -1,10 +1,11 @@
 //! The handle of a running key distributor, for all drivers.
 //!
-//! A distributor gives a group's keys to members who ask for them, which is called a *pull*. It
-//! runs inside the core's client. This handle adds the file of removed nodes, so that a removal
-//! survives a restart and other processes can make one. A removal takes effect before the file is
-//! written, and a restoration only afterwards. If the file fails, the caller therefore gets an
-//! error and the node stays removed. A removal that is not in the file lasts only until a restart.
+//! A distributor gives the keys of a group of encrypted topics to members who ask for them. It runs
+//! inside the core's client. This handle adds the file of removed nodes, which get no keys, so that
+//! a removal survives a restart and other processes can make one. A removal takes effect before the
+//! file is written, and a restoration only afterwards. If the file fails, the caller therefore gets
+//! an error and the node stays removed. A removal that is not in the file lasts only until a
+//! restart.
 
 #[cfg(feature = "files")]
 pub(crate) mod writer;

@@ -1,5 +1,6 @@
-//! The callbacks that `Subscription::run` calls for facts and notices, for programs that prefer
-//! callbacks to a reading loop.
+//! The callbacks that `Subscription::run` calls for facts (verified messages) and notices (reports
+//! of a possible loss or a change of state). They serve programs that prefer callbacks to a reading
+//! loop.
 
 use std::fmt;
 use std::io::{self, Write};

@@ -1,7 +1,8 @@
-//! The parts of a node's lower-level calls that the drivers share.
+//! The parts of a node's lower-level calls that the drivers share. The *lower level* is the API,
+//! such as `publish` and `subscribe`, that leaves every policy to the caller.
 //!
-//! They cover serving a procedure, finding and storing records, publishing, and reading a
-//! subscription. None of them waits for the network: the driver polls them under its lock, and
+//! They cover serving a procedure, finding and storing membership records, publishing, and reading
+//! a subscription. None of them waits for the network: the driver polls them under its lock, and
 //! sleeps in its own way. The `Open` types cancel their request in the client when they are
 //! dropped, so an abandoned call leaves nothing behind.
 //!

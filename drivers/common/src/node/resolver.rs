@@ -1,4 +1,5 @@
-//! The interface through which an application supplies group keys and looks up publishers.
+//! The interface through which an application supplies the keys of encrypted topics, and says
+//! whether a subscription accepts a publisher.
 //!
 //! The core asks for these with `Action::Ask`. The application's answer may block, so a driver
 //! passes the question to `ResolverThread`, which calls the `Resolver` outside the driver's lock.

@@ -1,10 +1,10 @@
-//! Derives a group's rotating keys from a shared secret, without a key server. Members' clocks must
-//! agree within five minutes.
+//! Derives the rotating keys that encrypt a group (the topics under one prefix) from a shared
+//! secret, without a key server. Members' clocks must agree within five minutes.
 //!
 //! The secret yields all past and future keys. To remove a member, give the others a new secret. A
 //! group can hold several secrets during the change
-//! ([`StaticResolver::group`](crate::StaticResolver::group)). Live facts need the old secret for 70
-//! minutes after the last publisher has switched, and history for as long as it is kept.
+//! ([`StaticResolver::group`](crate::StaticResolver::group)). Live messages need the old secret for
+//! 70 minutes after the last publisher has switched, and history for as long as it is kept.
 
 use std::fmt;
 

@@ -1,8 +1,8 @@
 //! A resolver that answers from memory.
 //!
-//! A *resolver* gives a node its group keys, and says whether a publisher belongs to a
-//! subscription's sources. This one needs no network: it derives keys from shared secrets, and
-//! looks publishers up in fixed lists. It refuses a publisher that a known realm does not list, and
+//! A *resolver* gives a node the keys of encrypted topics, and says whether a subscription accepts
+//! a publisher. This one needs no network: it derives keys from shared secrets, and looks
+//! publishers up in fixed lists. It refuses a publisher that a known realm does not list, and
 //! answers `Unknown` for any other realm.
 
 use std::collections::BTreeSet;

@@ -1,4 +1,5 @@
-//! Backs up and checks a station's folder, as `tidings data` does.
+//! Backs up and checks a station's data folder, with its message logs and membership records, as
+//! `tidings data` does.
 //!
 //! Both calls block. They report to a function, which gets the file that they work on and the share
 //! of it that is done, from 0 to 1. If that function breaks, the call ends with an error.

@@ -1,4 +1,6 @@
-//! How a backup asks a running station for a copy of the store `FILE`.
+//! How a backup asks a running station for a copy of the database `FILE`, which another process
+//! cannot safely copy while the station writes to it. This file has the paths and the locks that
+//! both sides use.
 //!
 //! 1. The backup creates `FILE.backup-request`, which holds a random id. It keeps a shared lock on
 //!    that file for as long as it wants the copy. Its death therefore withdraws the request.

@@ -1,11 +1,13 @@
-//! Keeps the log of one realm in an SQLite database.
+//! Stores the publications of one realm (a namespace of topics) as a log in an SQLite database, so
+//! that a station can replay them, even after a restart.
 //!
-//! `LogStore` carries out a station's requests for a kept realm: it commits entries, locates the
-//! start of a replay, and reads pages. It also tracks each topic's newest entry, its *last value*.
-//! A commit is one transaction. If it fails, the store logs the cause, answers that nothing was
-//! stored, and still tries to apply the retention, which may free the disk. After damage, further
-//! commits fail until the store is reopened. After any other failure of the database, they fail
-//! until it can recreate its *spare file*, which reserves disk space. Reads continue meanwhile.
+//! `LogStore` carries out a station's requests for a kept (persistent) realm: it commits entries,
+//! locates the start of a replay, and reads pages. It also tracks each topic's newest entry, its
+//! *last value*. A commit is one transaction. If it fails, the store logs the cause, answers that
+//! nothing was stored, and still tries to apply the retention, which may free the disk. After
+//! damage, further commits fail until the store is reopened. After any other failure of the
+//! database, they fail until it can recreate its *spare file*, which reserves disk space. Reads
+//! continue meanwhile.
 //!
 //! # Format version 3
 //!

@@ -1,5 +1,9 @@
-//! Prepares the station of `tidings up` for a NATS backbone, with the settings and the membership
-//! records that its folder has stored.
+//! Prepares the station of `tidings up` for a backbone, a log in NATS JetStream that several
+//! stations share.
+//!
+//! Each host of `up` has its own folder, whose saved settings may be out of date. So this tells the
+//! start which retention limits come from the flags of this run. It also passes on the folder's
+//! current membership records, and the place of its earlier local logs.
 
 use tidings::WallMs;
 use tidings::record::Record;

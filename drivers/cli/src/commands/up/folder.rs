@@ -1,4 +1,5 @@
-//! The files in the folder of `tidings up`.
+//! Names, reads and writes the files in the folder of `tidings up`, so that all subcommands agree
+//! on its layout.
 //!
 //! `up`, `invite` and `data` find a realm's keys, settings and members through `Folder`. The
 //! *operator's file* is the node configuration with which the operator's commands reach the

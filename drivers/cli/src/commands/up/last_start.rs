@@ -1,8 +1,8 @@
-//! Handles the settings that a run of `up` uses, but that `station.toml` lacks.
+//! Handles the settings that a run of `tidings up` uses, but that `station.toml` lacks.
 //!
 //! At its start, `up` logs the flags that a later start would not remember. It also writes
 //! `last-start.toml` for `tidings invite`, which runs in another process, and can see neither those
-//! flags nor the limits that a running log remembers.
+//! flags nor the retention limits that the running station's message log remembers.
 
 use std::fs;
 

@@ -1,8 +1,11 @@
-//! Keeps the distributor of `up` from serving a member that only an untrusted station knows.
+//! Makes the distributor (key server) of `tidings up` give keys only to the members that its folder
+//! lists, and not to one that only an untrusted station knows. Such a station serves the members
+//! from another host, without the folder's keys.
 //!
 //! A folder that was restored from a backup lacks the members who were invited since, while its
-//! untrusted station still has their records. The folder cannot adopt such a record, because that
-//! station could hide the member's revocation. So the operator must invite the member again.
+//! untrusted station still has their membership records. The folder cannot adopt such a record,
+//! because that station could hide the member's revocation. So the operator must invite the member
+//! again.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};

@@ -1,8 +1,10 @@
-//! Logs each admission and revocation in a folder, and keeps the members' names up to date.
+//! Shows the operator of `tidings up` who joins and leaves. It logs each admission and revocation
+//! of a member, and keeps the names that the log shows up to date.
 //!
-//! `tidings invite` runs in another process, and changes the realm's list of issued records. So
-//! `up` polls that list, and compares each member's record with the last one that it has seen. A
-//! routine renewal logs nothing. If the list cannot be read, the next check tries again.
+//! `tidings invite` runs in another process, and changes the realm's list of issued membership
+//! records. So `up` polls that list, and compares each member's record with the last one that it
+//! has seen. A routine renewal logs nothing. If the list cannot be read, the next check tries
+//! again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

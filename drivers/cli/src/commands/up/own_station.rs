@@ -1,4 +1,6 @@
-//! What the renewal of `up` learns from the station in the same process.
+//! Passes what the station of `tidings up` knows to the *renewal*, the service that signs
+//! membership records again before they expire. It also words a warning for the operator if members
+//! queue at the station for their keys.
 //!
 //! The renewal works from the folder's lists of issued records. The station may have records from
 //! the same keys that those lists lack, because another host has issued them, or because the folder

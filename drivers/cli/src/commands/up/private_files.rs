@@ -1,5 +1,5 @@
-//! Makes a folder's secrets private again after `chmod -R g+rwX`, which Kubernetes does to a volume
-//! at each mount.
+//! Makes the secret files in the folder of `tidings up` private again after `chmod -R g+rwX`, which
+//! Kubernetes does to a volume at each mount. Otherwise `up` would refuse to start with them.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};

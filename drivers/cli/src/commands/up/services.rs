@@ -1,9 +1,11 @@
 //! Runs the two services of `tidings up` beside its station: the renewal, which keeps the realm's
-//! records from expiring, and the distributor, which gives members the group's keys.
+//! membership records from expiring, and the distributor, which gives members the keys that encrypt
+//! their topics.
 //!
-//! One round of the renewal comes first, because the distributor needs its delegation at the
-//! station. The greeting is printed once the distributor is ready. A service that cannot start ends
-//! `up`. Later problems go to the log and the metrics, and the services keep trying.
+//! One round of the renewal comes first, because the distributor needs its delegation (the record
+//! that authorises it) at the station. The greeting for the operator is printed once the
+//! distributor is ready. A service that cannot start ends `up`. Later problems go to the log and
+//! the metrics, and the services keep trying.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Locks the folder of `up`, and creates the keys, settings and first records that it lacks.
+//! Locks the folder of `tidings up`, and creates the keys, settings and first membership records
+//! that it lacks, so that `up` can start from an empty folder.
 //!
 //! A run that is killed at any point leaves the rest to the next. `operator.toml` shows how far the
 //! setup has come: it gets `group` first, `trust` once all keys exist, and `stations` once the

@@ -1,4 +1,5 @@
-//! What `up` writes into `station.toml`. Every change keeps the operator's other lines.
+//! Creates and edits `station.toml` in the folder of `tidings up`, so that later runs keep the
+//! settings of this one. Every change keeps the operator's other lines.
 //!
 //! `create` writes the file of a new folder. The `save_` functions add the flags that must outlast
 //! this run. In them, `used` is what this run uses, and `saved` is what the file had before. A

@@ -1,8 +1,9 @@
-//! The stations on other hosts that serve a folder's members without having its keys.
+//! Finds the *untrusted stations* of a folder of `tidings up`. These servers relay for the folder's
+//! members from other hosts, and have none of its keys.
 //!
-//! The operator's file lists such a station after the folder's own, so the services and `invite`
-//! use both. `untrusted/NAME.id` marks it as untrusted, and `untrusted/NAME.toml` is a copy of the
-//! settings that it was last given.
+//! `operator.toml` lists such a station after the folder's own, so the services of `up` and
+//! `tidings invite` use both. `untrusted/NAME.id` marks it as untrusted, and `untrusted/NAME.toml`
+//! is a copy of the settings that it was last given.
 
 mod settings;
 mod watch;

@@ -1,4 +1,5 @@
-//! Reads the file that `verify` checks, and shows the progress on a terminal.
+//! Reads a file that `tidings verify` checks, or standard input. It shows the progress on a
+//! terminal, because a large export takes a while.
 
 use std::fmt::Display;
 use std::fs::File;

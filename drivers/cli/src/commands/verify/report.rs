@@ -1,4 +1,6 @@
-//! The text that `verify` prints for a file whose lines are valid.
+//! Writes the report of `tidings verify` for an export whose lines are valid: which ranges of each
+//! publisher's messages it proves complete, or which messages it lacks. The report also has the
+//! warnings, and says when each publisher was a member.
 //!
 //! Programs read the lines in a pipe, so those keep their form. A terminal gets a summary.
 

@@ -1,4 +1,8 @@
-//! What `tidings who` takes from the folder of `tidings up`.
+//! Lets `tidings who` ask as the realm's operator, with the settings and the key in the folder of
+//! `tidings up`.
+//!
+//! The folder also supplies what the stations cannot: the members that they do not list, such as
+//! those whose membership has lapsed, and the names that only the folder has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

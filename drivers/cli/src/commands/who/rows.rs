@@ -1,4 +1,5 @@
-//! The lines of `tidings who`, as a table or as JSON.
+//! Formats the output of `tidings who`, as a table or as JSON. Each member gets a line that says
+//! whether it is connected and since when, and a summary counts the members in each state.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
-//! Reads `[station.backbone]`, and turns the settings into those of the NATS driver.
+//! Reads `[station.backbone]`, which says how a station reaches and logs in to the NATS JetStream
+//! servers that hold its logs (a *backbone*). It loads the login's secrets, and turns the settings
+//! into those of the NATS driver.
 
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,7 @@
 //! Decides which age and size limits a starting station applies to the shared NATS streams.
 //!
-//! Each host of `up` has its own saved settings, and those may be out of date. So they can only
-//! widen a stream's limits. Narrowing them takes a flag of this run.
+//! Each host of `tidings up` has its own saved settings, and those may be out of date. So they can
+//! only widen a stream's limits. Narrowing them takes a flag of this run.
 
 use bytesize::ByteSize;
 use tidings::RealmId;

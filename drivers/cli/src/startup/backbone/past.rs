@@ -1,4 +1,5 @@
-//! What a folder remembers of its streams, and of the logs that it had before them.
+//! Lets `tidings up` notice that history is missing from NATS JetStream. Its folder remembers the
+//! streams that it has used, and the local logs that it had before them.
 //!
 //! On a *backbone*, a realm's history is in a NATS stream, and an empty stream does not show
 //! whether history is missing. So `tidings up` keeps a *bookmark* that identifies each realm's

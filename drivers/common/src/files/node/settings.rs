@@ -1,4 +1,6 @@
-//! Turns a [`NodeConfig`] into [`NodeSettings`].
+//! Turns a [`NodeConfig`] into [`NodeSettings`]. The first holds the values of a configuration
+//! file, and the second is what a driver starts a node from, so this loads the files that the
+//! configuration names.
 //!
 //! Every entry point takes the same steps, as far as it needs them. `without_files` applies the
 //! stations and the limits. `with_files` adds the key, the group keys and the sources. `for_open`,

@@ -1,7 +1,8 @@
 //! Lets a station answer several reads with one write while a publisher's input is backed up.
 //!
-//! A publisher with a full window signs one batch for each group of answers. Answering every read
-//! would shrink its batches to the size of one read.
+//! A publisher saves CPU time by signing its publications in batches. When its window of unanswered
+//! publications is full, it signs one batch for each group of answers. Answering every read would
+//! shrink its batches to the size of one read.
 
 use std::time::Duration;
 

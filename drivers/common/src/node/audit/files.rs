@@ -1,5 +1,5 @@
-//! Lets the check of signed exports read several files as one, and maps the line of an error back
-//! to its file.
+//! Lets the check of exported, signed messages (`tidings verify`) read several files as one, and
+//! maps the line of an error back to its file.
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};

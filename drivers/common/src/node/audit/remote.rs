@@ -1,9 +1,11 @@
-//! Asks the stations for terms, and the distributor for old keys.
+//! Fetches what the check of exported messages (`tidings verify`) needs from the network:
+//! membership records from the stations, and old decryption keys from the distributor (key server).
 //!
 //! The check of an export needs each publisher's *term*, the record of when it was a member, and
-//! the group's key for each *period* in which a fact was sealed. `Remote` fetches them on demand,
-//! and blocks by polling a node that runs on other threads. It joins the group at the first fact
-//! that the group covers, caches the keys of periods, and looks up `WINDOW` terms at a time.
+//! the group's key for each *period* in which a fact (message) was sealed (encrypted). `Remote`
+//! fetches them on demand, and blocks by polling a node that runs on other threads. It joins the
+//! group at the first fact that the group covers, caches the keys of periods, and looks up `WINDOW`
+//! terms at a time.
 //!
 //! Every wait has a limit, and a lookup is tried `ATTEMPTS` times. After that the caller gets an
 //! `AuditError` that says whether a link, a key or a term was missing. The `Watcher` runs during

@@ -1,5 +1,5 @@
-//! Turns the findings from the check of a signed export into messages, so that the command and the
-//! language packages use the same words.
+//! Turns the findings from the check of exported, signed messages (`tidings verify`) into text, so
+//! that the command and the language packages use the same words.
 
 use std::collections::BTreeMap;
 

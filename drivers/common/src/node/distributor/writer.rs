@@ -1,9 +1,10 @@
-//! Starts a distributor on a key store, and writes its snapshots.
+//! Starts a distributor (key server) from the file that stores its keys, and saves its new keys
+//! there.
 //!
 //! A distributor with a store gives out a new key only once it is on disk, so that a restart cannot
-//! lose a key that has sealed facts. The driver takes a snapshot of the keys with `KeyWriter::poll`
-//! under its lock, and passes it to `write` outside the lock. If the write fails, it is logged and
-//! not confirmed, so `poll` offers a snapshot again.
+//! lose a key that has encrypted messages. The driver takes a snapshot of the keys with
+//! `KeyWriter::poll` under its lock, and passes it to `write` outside the lock. If the write fails,
+//! it is logged and not confirmed, so `poll` offers a snapshot again.
 
 use std::sync::{Arc, Weak};
 

@@ -1,4 +1,5 @@
-//! What the Python and JavaScript packages share: the kinds of errors, and the steps of calls.
+//! What the Python and JavaScript packages share: the kinds of errors, and the steps that make and
+//! serve calls (request and reply).
 //!
 //! A *call* is a request to another node's procedure, which that node answers through a *service*.
 //! A *step* is a closure that the package repeats until it returns `Some`. Both packages map errors

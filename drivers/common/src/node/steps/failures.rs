@@ -1,11 +1,11 @@
-//! Logs the running total of the submissions that have failed since the last flush.
+//! Logs the running total of the publications from `submit` that have failed since the last flush.
 //!
 //! `submit` does not wait for a station's answer, so a program learns of a failure only from its
-//! next `flush`, which may be hours away. Each `submit` that does not go to an outbox therefore
-//! passes the client's total to `FailureLog`. The first total is logged at once, and a changed one
-//! at most once per `WINDOW`, so that an outage does not flood the log. If `submit` itself fails, a
-//! changed total is logged without that pause. Logging consumes nothing: `flush` still returns the
-//! error.
+//! next `flush`, which may be hours away. Each `submit` that does not go to an outbox (a queue on
+//! disk) therefore passes the client's total to `FailureLog`. The first total is logged at once,
+//! and a changed one at most once per `WINDOW`, so that an outage does not flood the log. If
+//! `submit` itself fails, a changed total is logged without that pause. Logging consumes nothing:
+//! `flush` still returns the error.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -1,10 +1,11 @@
-//! The steps of `drain` and `finish`, with which a program waits for its facts before it exits. A
-//! step is a closure that the driver repeats until it returns `Some`.
+//! The steps of `drain` and `finish`, with which a program waits before it exits until stations
+//! have accepted its facts (messages). A step is a closure that the driver repeats until it returns
+//! `Some`.
 //!
 //! `drain` waits until stations have accepted everything so far, and returns `NotDrained` at its
-//! limit. `finish` has three phases: it drains the outbox if there is one, flushes, and stops the
-//! outbox's worker. `leave` is the last two phases alone. The driver closes the links only
-//! afterwards, because the answers arrive on them.
+//! limit. `finish` has three phases: it drains the outbox (the queue on disk) if there is one,
+//! flushes, and stops the outbox's worker. `leave` is the last two phases alone. The driver closes
+//! the links only afterwards, because the answers arrive on them.
 //!
 //! Facts that remain in an outbox are not lost, so `finish` only warns of them and the next run
 //! sends them. It returns the result of the flush. If the time runs out first, the step returns

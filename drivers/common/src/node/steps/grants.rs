@@ -1,14 +1,15 @@
-//! Joins a group with a member's grants, and keeps them current while the node runs.
+//! Joins a group of encrypted topics with a member's grants, and keeps those current while the node
+//! runs.
 //!
-//! A *grant* is the signed permission that a member shows to a distributor to get a group's keys.
-//! Grants expire, and an operator renews one by replacing its file. So that this needs no restart,
-//! a thread reads the file every `RELOAD_INTERVAL`, and joins again if the usable grants have
-//! changed. It also warns before a grant expires. The thread ends with the node.
+//! A *grant* is the signed permission that a member shows to a distributor (key server) to get a
+//! group's keys. Grants expire, and an operator renews one by replacing its file. So that this
+//! needs no restart, a thread reads the file every `RELOAD_INTERVAL`, and joins again if the usable
+//! grants have changed. It also warns before a grant expires. The thread ends with the node.
 //!
-//! Without a usable grant, joining fails. A node with an outbox only warns, provided that one of
-//! the grants was issued to it, because it can store facts until a grant is usable. If the file
-//! becomes unusable later, the thread warns once, and the client keeps the previous grants. The
-//! thread still warns when those end.
+//! Without a usable grant, joining fails. A node with an outbox (a queue on disk) only warns,
+//! provided that one of the grants was issued to it, because it can store messages until a grant is
+//! usable. If the file becomes unusable later, the thread warns once, and the client keeps the
+//! previous grants. The thread still warns when those end.
 
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};

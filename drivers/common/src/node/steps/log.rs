@@ -1,4 +1,8 @@
-//! Where a node's messages about waits, grants and positions go.
+//! Routes a node's log messages, such as warnings about a long wait or an expiring permission.
+//!
+//! They go to `tracing`, unless a caller such as the `tidings` command supplies its own function.
+//! In a program without a `tracing` subscriber, warnings go to standard error, so that a long wait
+//! does not look like a hang.
 
 use std::fmt;
 use std::io::Write;

@@ -1,4 +1,4 @@
-//! Stands in for the outbox in a build without SQLite.
+//! Stands in for the outbox, a node's queue of unsent messages on disk, in a build without SQLite.
 //!
 //! `open` always fails, and the type has no values. The other methods can therefore never run, and
 //! exist only so that the steps compile without a `cfg` at each use.

@@ -1,4 +1,5 @@
-//! A node's outbox, in which facts wait on disk until a station has accepted them.
+//! A node's outbox, in which facts (messages) wait on disk until a station has accepted them, so
+//! that they survive an outage or a restart.
 //!
 //! This file has the caller's side, as steps that the driver repeats until they return `Some`.
 //! `append` writes a fact on the calling thread, after which it survives the end of the process.

@@ -1,9 +1,11 @@
-//! Saves a reader's committed position in its file, so that the next run resumes from there.
+//! Saves a reader's committed position (how far the program has processed a subscription) in its
+//! file, so that the next run resumes from there.
 //!
-//! A program may commit after every fact, and a write to disk each time would be too slow. A commit
-//! therefore only sets a flag, and a thread saves as often as the core's `SavePace` allows. The
-//! position is also saved when the reader starts, returns a loss as an error, or is dropped. The
-//! file never passes a delivered fact that is not committed, so a crash can only repeat facts.
+//! A program may commit after every fact (message), and a write to disk each time would be too
+//! slow. A commit therefore only sets a flag, and a thread saves as often as the core's `SavePace`
+//! allows. The position is also saved when the reader starts, returns a loss as an error, or is
+//! dropped. The file never passes a delivered fact that is not committed, so a crash can only
+//! repeat facts.
 //!
 //! If the first save fails, the reader does not start. If the thread's save fails, it keeps trying,
 //! and each commit saves by itself and returns the error until a save succeeds. A failure during

@@ -1,10 +1,12 @@
-//! The options of `read`, and its wait for a station's acceptance.
+//! Starts a subscription for `Node::read` in all drivers: it has the options, and the wait until a
+//! station accepts the subscription.
 //!
 //! A reader starts in three stages. `Read` collects the options, and reports an invalid one only
-//! when the reader starts. `subscribe` locks the position file and subscribes in the client. The
-//! driver then repeats the step `accepted` until it returns `Some`. The program gets its reader
-//! only after a station has accepted the subscription and the first position is in the file, if it
-//! has one. So it cannot miss a fact by publishing too soon after `read`.
+//! when the reader starts. `subscribe` locks the position file, which records how far earlier runs
+//! have read, and subscribes in the client. The driver then repeats the step `accepted` until it
+//! returns `Some`. The program gets its reader only after a station has accepted the subscription
+//! and the first position is in the file, if it has one. So it cannot miss a message by publishing
+//! too soon after `read`.
 //!
 //! If every station refuses, the step fails at once. If only some do, the others have
 //! `timeouts::STATION` to accept. If none answers, it warns, and fails after `wait::patience`.

@@ -1,4 +1,6 @@
-//! The part of a running `Reader` that all drivers share: taking items and committing them.
+//! The part of a running `Reader` that all drivers share: taking a subscription's items, and
+//! committing them so that a later run resumes after them. An item is a *fact* (a verified message)
+//! or a *notice* (a report of a possible loss or a change of state).
 //!
 //! The core's `reader::Reader`, here called `rules`, decides when the stream ends and which notices
 //! are errors. This file adds the log and the position file. A driver takes an item with `poll`

@@ -1,19 +1,20 @@
-//! The steps of `send`, `submit` and `flush`. A step is a closure that the driver repeats until it
-//! returns `Some`.
+//! Implements the publishing calls `send`, `submit` and `flush` once for all drivers, as steps. A
+//! step is a closure that the driver repeats until it returns `Some`.
 //!
 //! Without an outbox, `send` is `enqueue` followed by `outcome`. `submit` returns once the client
-//! has taken the publication, and leaves its outcome to `flush`. With an outbox, `submit` stores
-//! the fact, while `send` and `flush` wait for the disk instead of a station. An anycast bypasses
-//! the outbox.
+//! has taken the publication, and leaves its outcome to `flush`. With an outbox (a queue on disk),
+//! `submit` stores the publication, while `send` and `flush` wait for the disk instead of a
+//! station. An anycast, which goes to only one subscriber, bypasses the outbox.
 //!
 //! The client refuses a publication for which it lacks room or a group's keys, and returns it.
 //! `offer` keeps it and tries again until the client takes it, so it is published at most once.
 //! Each of these two waits has a limit, and ends in an error that names the cause. A refusal that
-//! waiting cannot mend is an error at once. `outcome` and `flush` need no limit, because the client
+//! waiting cannot fix is an error at once. `outcome` and `flush` need no limit, because the client
 //! settles each publication by its deadline.
 //!
-//! A step stores an epoch when the client needs one, which blocks. The steps in `unstored` leave
-//! that to a driver that has another thread for it.
+//! A step stores an epoch (the number that tells a publisher's runs apart) when the client needs
+//! one, which blocks. The steps in `unstored` leave that to a driver that has another thread for
+//! it.
 
 use std::task::Poll;
 use std::time::Duration;

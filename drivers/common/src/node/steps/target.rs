@@ -1,10 +1,11 @@
-//! What `open` takes, and its wait for the first link.
+//! Implements `Node::open` for all drivers: it interprets the argument, and waits for the first
+//! link (connection) to a station.
 //!
 //! `Target` turns a path, an invitation or an address into `NodeSettings`. The driver starts a node
 //! with those, and repeats the step from `connect` until it returns `Some`. A program may start
 //! before its station, so the step warns and waits for `wait::patience` before it fails with the
 //! reason why no link is up. It fails at once if retrying cannot help, as when every address leads
-//! to the wrong station. A node with an outbox works offline, and does not wait.
+//! to the wrong station. A node with an outbox (a queue on disk) works offline, and does not wait.
 
 use std::path::{Path, PathBuf};
 

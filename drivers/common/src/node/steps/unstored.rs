@@ -1,9 +1,10 @@
-//! The steps that publish, for a driver whose callers must not wait for a sync.
+//! Variants of the publishing steps for a driver, such as tokio's, whose callers must not block on
+//! a sync to disk. A step is a closure that the driver repeats until it returns `Some`.
 //!
-//! These steps never use the epoch file. If the client needs a new epoch, they return the refusal
-//! `EpochNotKept` and keep their request. The driver calls
-//! [`reserve_epochs`](crate::requests::reserve_epochs) on another thread, and then continues with
-//! the same step.
+//! These steps never use the epoch file, which records the *epochs* that tell a publisher's runs
+//! apart. If the client needs a new epoch, they return the refusal `EpochNotKept` and keep their
+//! request. The driver calls [`reserve_epochs`](crate::requests::reserve_epochs) on another thread,
+//! and then continues with the same step.
 
 use tidings::{Publish, Refused};
 

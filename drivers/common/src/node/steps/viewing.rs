@@ -1,6 +1,7 @@
-//! The part of `Latest` that all drivers share.
+//! The part of `Latest` that all drivers share. `Latest` gives a program the current value of each
+//! topic, without a reading loop.
 //!
-//! A *view* holds the newest fact of each topic under a filter. It lives in the client, and its
+//! A *view* holds the newest message of each topic under a filter. It lives in the client, and its
 //! rules are in [`tidings::latest`]. `Viewing` keeps it open until the drop, and copies values out
 //! under the driver's lock.
 //!

@@ -1,4 +1,5 @@
-//! The clock of a call that waits, and the messages that explain the wait.
+//! Times a node's calls while they wait for a station or for keys, and words the warnings and
+//! errors that explain the wait.
 //!
 //! A driver repeats a waiting call, or *step*, until it has a result. The step keeps a `Wait`
 //! between its attempts. That starts at its first use, so a call that succeeds at once does not

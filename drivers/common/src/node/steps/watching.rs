@@ -1,7 +1,9 @@
-//! The part of `Presence` that all drivers share.
+//! The part of `Presence` that all drivers share. `Presence` is a live view that tells a program
+//! which members of a realm are connected.
 //!
 //! The view lives in the client, and its rules are in [`tidings::presence`]. `Watching` keeps it
-//! open until the drop, and copies members out under the driver's lock.
+//! open until the drop, and copies members out under the driver's lock. It also has the waits for
+//! the first complete list and for each change.
 
 use tidings::NodeId;
 use tidings::presence::{Change, Member, Obstacle, PresenceId, Status, View};

@@ -1,9 +1,9 @@
-//! Copies a folder, whether or not a station runs on it.
+//! Backs up a station's data folder to a new folder, whether or not a station runs on it.
 //!
-//! A backup copies the logs first, then the membership records, and then the other files, so that
-//! the copied records and keys cover every entry. It reads a stopped store directly, and asks a
-//! running station for a copy through a `Request`. If the station starts or stops meanwhile, it
-//! begins that store again, and fails after `ATTEMPTS` tries.
+//! A backup copies the message logs first, then the membership records, and then the other files,
+//! so that the copied records and keys cover every entry. It reads a stopped store directly, and
+//! asks a running station for a copy through a `Request`. If the station starts or stops meanwhile,
+//! it begins that store again, and fails after `ATTEMPTS` tries.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};

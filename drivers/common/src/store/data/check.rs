@@ -1,5 +1,6 @@
-//! Verifies every checksum and signature in the logs and record stores of a stopped folder or a
-//! backup, without changing them.
+//! Verifies every checksum and signature in the message logs and membership records of a stopped
+//! station's folder or of a backup, so that `tidings data check` can report damage. It changes
+//! nothing.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Why a backup or a check did not finish.
+//! `DataError`, which says why the backup or the check of a station's data folder did not finish.
+//! Its message names the cause and the next step.
 
 use std::ops::ControlFlow;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Finds the stores and the other lasting files of a folder.
+//! Finds the stores and the other permanent files in a station's data folder.
 //!
 //! A backup and a check both start from this list. It separates the *stores*, which are a station's
 //! logs and its database of membership records, from files that can simply be copied. It omits

@@ -1,4 +1,5 @@
-//! Lets a backup or a check read the store of a stopped station without locking it.
+//! Lets a backup or a check read a database of a stopped station (a message log or its membership
+//! records) without locking it.
 //!
 //! A lock needs a writable folder, and would keep a station from starting. The reader checks
 //! afterwards instead whether a station has used the store meanwhile.

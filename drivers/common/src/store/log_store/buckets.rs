@@ -1,4 +1,6 @@
-//! A linear hash table on disk, from topics and publishers to their newest entries.
+//! A linear hash table on disk, from topics and publishers to their newest entries in a station's
+//! message log. With it, a commit finds the *last value* (newest message) that a new entry
+//! replaces, without a scan.
 //!
 //! An SQLite index cannot tell an absent key from one that damage hides. Here each key has exactly
 //! one bucket, which must exist.

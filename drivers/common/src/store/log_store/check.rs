@@ -1,5 +1,5 @@
-//! Checks a closed log for `tidings data check`. It reads every entry as a subscriber would, and
-//! reports the damaged ranges. It changes and creates no file.
+//! Checks a station's closed message log for `tidings data check`. It reads every entry as a
+//! subscriber would, and reports the damaged ranges. It changes and creates no file.
 
 use std::fmt::Write;
 use std::ops::{ControlFlow, RangeInclusive};

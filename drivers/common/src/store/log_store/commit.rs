@@ -1,4 +1,4 @@
-//! Plans a commit, and writes it in one transaction.
+//! Plans a commit to a station's message log, and writes it in one SQLite transaction.
 //!
 //! Planning does all the reading. SQLite would refuse further writes in a transaction that has read
 //! a damaged page.

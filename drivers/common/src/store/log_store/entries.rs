@@ -1,4 +1,5 @@
-//! Walks over the entries of a log without omitting a number.
+//! Walks over the entries of a station's message log without omitting a number, so that readers
+//! notice damage.
 //!
 //! Entries are numbered consecutively, but a damaged page can hide rows from an SQLite scan without
 //! an error. `walk` therefore visits every number in its range, and passes `None` for an entry that

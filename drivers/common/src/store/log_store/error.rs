@@ -1,4 +1,5 @@
-//! Why a store cannot be opened, or cannot change its filters.
+//! `LogStoreError`, which says why a station's message log cannot be opened, or cannot change the
+//! topic filters whose newest messages it preserves. Its message names the file and the remedy.
 
 use std::fmt;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
-//! Opens or creates the SQLite database of a log, and loads the metadata and the state that a
-//! station needs to start.
+//! Opens or creates the SQLite database of a station's message log, and loads the metadata and the
+//! saved state that the station needs to start.
 
 use std::fs;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! A journal of changes to the last values, so that a commit need not rewrite their indexes on
-//! disk.
+//! A journal of changes to the last values of a station's message log, so that a commit need not
+//! rewrite their indexes on disk.
 //!
 //! A topic's *last value* is its newest entry, apart from those that arrived out of their
 //! publisher's order. The *buckets* find it by topic, and the *marks* by number.

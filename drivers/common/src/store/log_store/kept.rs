@@ -1,14 +1,15 @@
-//! Preserves the last values of selected topics after the log's retention has removed their
-//! entries.
+//! Preserves the last values (newest messages) of selected topics after the log's retention has
+//! removed their entries, so that a rarely changed setting stays readable.
 //!
 //! The transaction that removes such a value from the log also stores it here, and the one that
 //! appends its replacement deletes it. So a crash leaves each topic with exactly one last value. A
 //! kept value retains its entry's number, which lets a reader pass from these values to the log
 //! without missing one that moves meanwhile.
 //!
-//! The *listings* of all values are in memory, and change only after a commit has succeeded. Each
-//! is on disk twice, so the store knows the topic of a damaged value. Only the readers of that
-//! topic get a notice, until it has a new value. If the topic is lost too, all readers get one.
+//! A value's *listing* is its row in an index, with its topic. All listings are in memory, and
+//! change only after a commit has succeeded. Each is on disk twice, so the store knows the topic of
+//! a damaged value. Only the readers of that topic get a notice, until it has a new value. If the
+//! topic is lost too, all readers get one.
 
 mod changes;
 mod filters;

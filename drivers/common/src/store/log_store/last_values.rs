@@ -1,4 +1,5 @@
-//! Tracks the newest entry of each topic, its *last value*, and updates the indexes for it on disk.
+//! Tracks the newest entry of each topic in a station's message log, its *last value*, so that a
+//! subscriber can get current values without a full replay. It also updates their indexes on disk.
 //!
 //! An entry does not become the last value if it arrived out of its publisher's order, or in a
 //! peer's outdated backlog. Two indexes find the last values. The *buckets* are a hash table by

@@ -1,4 +1,4 @@
-//! Finds the start of a replay, and counts its publications.
+//! Finds the start of a replay in a station's message log, and counts its publications.
 //!
 //! A station needs both before it answers a subscription that resumes or asks for history. Stored
 //! times never fall, so a bisection finds the start. Where damage hides a time, it starts too early

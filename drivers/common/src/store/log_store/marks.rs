@@ -1,4 +1,5 @@
-//! One bit for each entry of a log, which says whether it is the last value of its topic.
+//! One bit for each entry of a station's message log, which says whether it is the last value
+//! (newest message) of its topic.
 //!
 //! These *marks* let a read of last values skip all other entries. A row holds the marks of `BLOCK`
 //! entries. A changed block stays in memory until `write`, and the journal protects its changes

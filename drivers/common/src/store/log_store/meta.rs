@@ -1,4 +1,5 @@
-//! The two rows that describe a log: `Meta`, and the station's state, which is opaque to the store.
+//! Encodes and loads the two database rows that describe a message log: `Meta`, and the station's
+//! state, which is opaque to the store.
 //!
 //! `Meta` says which rows the other tables must have, which lets the store recognise a missing one
 //! as damage. The log has the entries above `removed` and up to `last`. `log_store.rs` explains

@@ -1,4 +1,5 @@
-//! The layout of a row of entries. A row stores once what its consecutive entries have in common.
+//! Packs the entries of a message log into database rows, and unpacks them. To save disk space, a
+//! row stores once what its consecutive entries have in common.
 //!
 //! The publications of one batch repeat their publisher's key and their signature. A commit
 //! therefore puts consecutive entries of a log into one row, called a *pack*. Each entry in it is a

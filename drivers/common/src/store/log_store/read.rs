@@ -1,10 +1,10 @@
 //! Answers a station's `Read` with one page of the log's entries that match a filter.
 //!
 //! The *spans*, an index by topic, let the read skip other topics, and the *marks* select the last
-//! values if only those are wanted. A page ends at the requested size or after `MAX_WORK`, so that
-//! a filter with few matches cannot hold up commits. It may thus be empty, and `through` says where
-//! to continue. A page reports damage only before its first entry. Later damage ends the page, so
-//! that the station can report the loss at the right place.
+//! values (each topic's newest entry) if only those are wanted. A page ends at the requested size
+//! or after `MAX_WORK`, so that a filter with few matches cannot hold up commits. It may thus be
+//! empty, and `through` says where to continue. A page reports damage only before its first entry.
+//! Later damage ends the page, so that the station can report the loss at the right place.
 
 use std::ops::{ControlFlow, RangeInclusive};
 

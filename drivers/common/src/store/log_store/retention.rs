@@ -1,4 +1,5 @@
-//! Chooses the entries that a commit removes.
+//! Keeps a station's message log within its age and size limits, by choosing the entries that each
+//! commit removes.
 //!
 //! A log removes its oldest entries while they are older than the commit's `remove_before`, or
 //! while it would exceed `max_bytes`. Publishers wait for the commit, so it limits this work and

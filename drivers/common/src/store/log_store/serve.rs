@@ -1,4 +1,5 @@
-//! Answers a running station's requests, and copies the log for backups in between.
+//! The loop of a message log's thread. It answers a running station's requests, and copies the log
+//! for backups in between, so that a backup does not stop the station.
 //!
 //! The copy uses SQLite's online backup on the store's own connection. SQLite then repeats each
 //! commit in the pages that it has already copied, so the result is the log after its last commit.

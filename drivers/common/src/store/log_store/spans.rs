@@ -1,4 +1,4 @@
-//! The index from topics to numbers, with one row for each span of entries.
+//! A message log's index from topics to entry numbers, with one row for each span of entries.
 //!
 //! A *span* is a range of consecutive entries of a log. The commit that fills one writes its row,
 //! which lists the entries of each topic, so that a filtered read can skip the others. The newest

@@ -1,5 +1,5 @@
-//! The SQLite tables of a log, and `Need`, which says whether a commit can do without a write to
-//! them. `log_store.rs` specifies their contents.
+//! Declares the SQLite tables of a station's message log, whose contents `log_store.rs` specifies.
+//! `Need` says whether a commit can do without a write that damage prevents.
 
 use crate::store::sqlite::file::Layout;
 use crate::store::sqlite::rows::{PAGE_BYTES, Table, table};

@@ -1,7 +1,8 @@
-//! Marks the logs in a data folder whose realms the starting station does not keep.
+//! Marks the message logs in a data folder whose realms (namespaces of topics) the starting station
+//! is not configured to keep on disk.
 //!
 //! Those logs will miss the publications of this run. The mark makes the next station that keeps
-//! the realm give its readers a gap.
+//! the realm give its readers a *gap*, the notice that publications may be missing.
 
 use std::path::Path;
 

@@ -1,9 +1,10 @@
-//! Tells the operator of `up` what keeps an untrusted station from serving the members.
+//! Tells the operator of `tidings up` what keeps an untrusted station from serving the members.
 //!
 //! Such a station runs on another host without the folder's keys, so its members depend on this
-//! host's distributor. The watch warns if the distributor has no link to it, if it was given other
-//! settings than the folder has now, or if a member uses this host's station instead. It returns
-//! when the folder's list of untrusted stations changes, and `up` then restarts its services.
+//! host's distributor (key server). The watch warns if the distributor has no link to it, if it was
+//! given other settings than the folder has now, or if a member uses this host's station instead.
+//! It returns when the folder's list of untrusted stations changes, and `up` then restarts its
+//! services.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,5 @@
-//! The step that waits until stations have accepted the facts of an outbox.
+//! Waits until stations have accepted the facts (messages) in an outbox, a node's queue on disk, so
+//! that a program knows whether they were sent. The driver repeats this step until it has a result.
 //!
 //! A drain sends nothing itself. The worker of this process or of another one does, so the drain
 //! watches the store. It first notes where each topic's queue ends, and then counts the facts that

@@ -1,4 +1,5 @@
-//! The open files of an outbox, and what becomes of them in a fork.
+//! Manages the open files of an outbox, a node's queue of unsent messages on disk, and keeps them
+//! safe across a fork of the process.
 //!
 //! An outbox has two connections to its SQLite database. The program's threads, or *callers*,
 //! append through one. The worker, which syncs and sends, has the other. Only one connection can
@@ -6,8 +7,8 @@
 //! appends share one open transaction, called a *burst*, which the worker commits before it writes.
 //!
 //! SQLite keeps the state of its locks in the process. A child that inherited a connection would
-//! believe in locks that it does not hold, and could lose facts. So every connection closes before
-//! a fork, and opens again at its next use. If a process with an open outbox forks without
+//! believe in locks that it does not hold, and could lose messages. So every connection closes
+//! before a fork, and opens again at its next use. If a process with an open outbox forks without
 //! `before_fork` and `after_fork`, its child gets an error when it opens one.
 
 use std::cell::Cell;

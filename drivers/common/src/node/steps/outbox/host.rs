@@ -1,4 +1,5 @@
-//! What an outbox needs from its node, which is a driver's node or an endpoint.
+//! The traits through which an outbox (a queue of unsent messages on disk) reaches its node. That
+//! is a driver's node, or an endpoint, which a program drives from its own loop.
 //!
 //! The outbox's code is the same for both, but they reach their client differently. A driver's node
 //! takes a lock, as implemented here. An `Endpoint` is borrowed for one call, as implemented in

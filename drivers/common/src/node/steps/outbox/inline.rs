@@ -1,4 +1,5 @@
-//! The outbox of an `Endpoint`, the node that a program drives from its own loop.
+//! The outbox of an `Endpoint`, the node that a program drives from its own loop. An *outbox* holds
+//! facts (messages) on disk until a station has accepted them.
 //!
 //! Other nodes run the outbox's `Worker`, which syncs and sends the stored facts, on a thread. An
 //! endpoint has no lock that a thread could take. So `poll` runs up to `TURNS` rounds of the worker

@@ -1,5 +1,5 @@
-//! The state between an outbox's callers, which store facts, and its worker, which syncs and sends
-//! them.
+//! The state that the threads of an outbox (a node's queue on disk) share. Its callers store facts
+//! (messages), and its worker syncs them to disk and sends them.
 //!
 //! Two counters let one sync serve many callers. Each stored fact raises `appended`, and a
 //! successful sync raises `synced` to the value that `appended` had before it began. A caller notes

@@ -1,4 +1,5 @@
-//! The worker of an outbox, which syncs the stored facts and gets them sent.
+//! The worker of an outbox, a node's queue of unsent facts (messages). It syncs them to disk and
+//! gets them sent, so that the program need not wait for a station.
 //!
 //! The core's `Sender` decides what to send, but does no I/O. In each *turn*, the worker checks the
 //! store for new facts, drives the sender under the client's lock, and then carries out the

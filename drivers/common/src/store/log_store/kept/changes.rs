@@ -1,11 +1,12 @@
-//! What one transaction changes among the kept values.
+//! Collects what one transaction of a message log changes among its kept values, so that the disk
+//! and the memory stay in step.
 //!
-//! A *kept value* is a topic's last value that a `keep_last` filter preserves after the retention
-//! has removed it from the log. Its *listing* is its row in an index that is also in memory. While
-//! a commit is planned, `rescue` collects the values that are about to leave the log, and `delete`
-//! the kept ones that are replaced or no longer wanted. `writes` adds them to the transaction, and
-//! `apply` updates the memory only after that has succeeded. A damaged value leaves a listing or a
-//! flag behind, so that readers learn of the loss.
+//! A *kept value* is a topic's last value (newest message) that a `keep_last` filter preserves
+//! after the retention has removed it from the log. Its *listing* is its row in an index that is
+//! also in memory. While a commit is planned, `rescue` collects the values that are about to leave
+//! the log, and `delete` the kept ones that are replaced or no longer wanted. `writes` adds them to
+//! the transaction, and `apply` updates the memory only after that has succeeded. A damaged value
+//! leaves a listing or a flag behind, so that readers learn of the loss.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

@@ -1,5 +1,6 @@
-//! Adds and removes the filters whose last values a log preserves beyond its retention, and reports
-//! those values to the station.
+//! Adds and removes the topic filters that select which last values (each topic's newest message) a
+//! log preserves beyond its retention. It also reports those values to the station, which limits
+//! their number and size.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

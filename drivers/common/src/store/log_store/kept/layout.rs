@@ -1,8 +1,9 @@
-//! The rows of the kept values. `log_store.rs` specifies their bytes.
+//! Encodes and decodes the database rows of a message log's kept values. `log_store.rs` specifies
+//! their bytes.
 //!
-//! A *kept value* is a topic's last value that a filter preserves after it has left the log. Its
-//! `Listing` is stored twice, in an index and in front of the value, so that damage to one leaves
-//! the topic known. The `Summary` lets the store notice a missing listing.
+//! A *kept value* is a topic's last value (newest message) that a filter preserves after it has
+//! left the log. Its `Listing` is stored twice, in an index and in front of the value, so that
+//! damage to one leaves the topic known. The `Summary` lets the store notice a missing listing.
 
 use std::sync::Arc;
 
