@@ -1,4 +1,5 @@
-//! The UART, the clock and the stack of QEMU's `mps2-an386` board, a Cortex-M4.
+//! The example firmware's access to its hardware: the UART, the clock and the stack of QEMU's
+//! `mps2-an386` board, a Cortex-M4. A port to another board replaces this file.
 
 use cortex_m_rt::STACK_PAINT_VALUE;
 use embedded_io::{ErrorKind, ErrorType, Read, ReadReady, Write, WriteReady};

@@ -1,4 +1,7 @@
-//! A link without TLS: the line carries the node's own bytes. `tls.rs` has the same functions.
+//! Passes bytes unchanged between the firmware's node and its serial line, for a link without TLS.
+//!
+//! `tls.rs` has the same functions, and replaces this file with the feature `tls`, so that
+//! `serial.rs` works with either.
 
 use tidings::crypto::SecretKey;
 use tidings::embedded::Node;

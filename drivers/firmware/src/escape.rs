@@ -1,4 +1,6 @@
-//! Marks the start and end of a connection on a serial line. Both ends of the line use this file.
+//! Marks the start and end of a connection on a serial line with escape sequences, because such a
+//! line has no connections of its own. The firmware and the bridge, which connects the line to a
+//! station over TCP, both use this file.
 
 const ESCAPE: u8 = 0xdb;
 

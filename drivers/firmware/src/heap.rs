@@ -1,4 +1,5 @@
-//! The allocator of the images with TLS. It measures how much of its memory was ever needed.
+//! The allocator of the firmware images with TLS, which needs a heap. It measures how much of its
+//! memory was ever needed, so that the firmware can report its peak.
 
 use core::alloc::{GlobalAlloc, Layout};
 use core::mem::MaybeUninit;

@@ -1,4 +1,5 @@
-//! The console, storage and random generator. The board has none, so semihosting supplies them.
+//! The example firmware's console, storage, random generator and panic handler. The emulated board
+//! has no such devices, so semihosting supplies them from the computer that runs QEMU.
 
 use core::ffi::CStr;
 use core::fmt::{self, Write};

@@ -1,8 +1,9 @@
-//! A tidings node on a Cortex-M4, without an operating system or an allocator.
+//! Example firmware that runs a tidings node (client) on a Cortex-M4, without an operating system
+//! or an allocator.
 //!
-//! It logs the facts of four publishers, and publishes a running count for each sealed one. To port
-//! it, replace `board.rs`, `host.rs` and `memory.x`. The feature `tls` adds TLS and an allocator.
-//! See `docs/embedding.md`.
+//! It logs the facts (messages) of four publishers, and publishes a running count for each sealed
+//! (encrypted) one. To port it, replace `board.rs`, `host.rs` and `memory.x`. The feature `tls`
+//! adds TLS and an allocator. See `docs/embedding.md`.
 
 #![no_std]
 #![no_main]

@@ -1,4 +1,8 @@
-//! Drives a node over any serial port with the `embedded-io` traits.
+//! Connects the firmware's node to its station over any serial port with the `embedded-io` traits,
+//! because the board has no network.
+//!
+//! It moves bytes in both directions without blocking, and asks the bridge program at the line's
+//! other end to open and close the TCP connection.
 
 use embedded_io::{Read, ReadReady, Write, WriteReady};
 use tidings::embedded::Node;

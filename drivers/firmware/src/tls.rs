@@ -1,4 +1,7 @@
-//! A link over TLS. `channel.rs` describes the functions.
+//! Runs TLS between the firmware's node and its serial line, so that the link to the station is
+//! encrypted and authenticated.
+//!
+//! With the feature `tls`, this file replaces `channel.rs`, which describes the functions.
 
 use tidings::crypto::SecretKey;
 use tidings::embedded::Node;

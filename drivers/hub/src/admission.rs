@@ -1,5 +1,5 @@
-//! Publishes to a topic that may be full. Publishers that wait for room are served in order, and a
-//! new one cannot take their place.
+//! Publishes to an in-process topic that may be full, for the async, blocking and non-waiting calls
+//! alike. Publishers that wait for room are served in order, and a new one cannot take their place.
 
 use std::future::poll_fn;
 use std::task::{Poll, Waker};

@@ -1,4 +1,6 @@
-//! Topics, aliases and routes from YAML or TOML. `docs/hub.md` has an example with routes.
+//! Reads the configuration of a *hub*, the message bus within one process, from YAML or TOML, so
+//! that its topics, aliases and routes can change without code. `docs/hub.md` has an example with
+//! routes.
 //!
 //! ```
 //! use tidings_hub::{Hub, config::Config};

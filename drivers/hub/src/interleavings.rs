@@ -1,4 +1,5 @@
-//! Explores the handles' thread interleavings with loom. A lost wake-up fails as a deadlock.
+//! Tests that the hub's publishers and subscribers miss no wake-up, by exploring the interleavings
+//! of their threads with loom. A lost wake-up fails as a deadlock.
 
 use std::pin::pin;
 use std::task::{Context, Waker};

@@ -1,4 +1,5 @@
-//! What the module imports from `src/bridge.ts`. None of these functions throws.
+//! Declares what the WebAssembly module imports from `src/bridge.ts`, so that Rust can build the
+//! program's JavaScript objects, log warnings and use the sockets. None of these functions throws.
 
 use js_sys::Array;
 use tidings::Notice;

@@ -1,4 +1,6 @@
-//! Calls and services.
+//! Request and reply for JavaScript: calling a procedure of another node, and serving one.
+//!
+//! A call that must wait returns a `Step`, a future that TypeScript polls.
 
 use js_sys::Uint8Array;
 use tidings::call::{Call, CallError};

@@ -1,4 +1,5 @@
-//! The endpoint, as the node that the steps of `tidings_common::node` need.
+//! Runs the core's `Endpoint`, a whole client without I/O, in the WebAssembly module, and adapts it
+//! to the calls that all drivers share in `tidings_common::node`.
 //!
 //! JavaScript has no threads, and TypeScript owns the sockets and timers. It passes each socket
 //! event to `handle_input`, and calls `turn` afterwards and at each deadline. A turn polls the

@@ -1,4 +1,5 @@
-//! Chooses the code of each error. `src/errors.ts` lists the codes.
+//! Converts Rust errors into JavaScript's `TidingsError`, with a code and details on which a
+//! program can act, and with secrets hidden. `src/errors.ts` lists the codes.
 
 use std::fmt::Display;
 

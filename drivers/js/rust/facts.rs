@@ -1,4 +1,5 @@
-//! Turns deliveries into the facts that the program sees.
+//! Converts each received and verified message (a *fact*) from the core's `Delivery` into the
+//! JavaScript object that the program sees.
 
 use std::fmt::Display;
 

@@ -1,4 +1,5 @@
-//! Signs a pass for `src/invite.ts`, which has checked the types.
+//! Signs a *pass*, with which a member lets a non-member, such as a browser, read some topics for a
+//! short time. `src/invite.ts` calls this after it has checked the arguments' types.
 
 use tidings::WallMs;
 use tidings_common::PassOptions;

@@ -1,4 +1,5 @@
-//! A node's key, before the node starts.
+//! Generates or parses a node's secret key for JavaScript. The key is an object of its own, so that
+//! TypeScript can store it or learn the node's id before the node starts.
 
 use tidings::crypto::SecretKey;
 use tidings_common::StartError;

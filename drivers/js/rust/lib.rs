@@ -1,7 +1,9 @@
-//! The WebAssembly module of the npm package `tidings`.
+//! The WebAssembly module of the npm package `tidings`, which lets JavaScript programs use the Rust
+//! core as their client.
 //!
-//! It runs an `Endpoint`, and the steps of `tidings_common::node`. The TypeScript in `src` owns
-//! the sockets and the timers, and polls the steps.
+//! It runs an `Endpoint`, which is a whole client without I/O. The TypeScript in `src` owns the
+//! sockets and the timers. Each call that can wait is a *step* from `tidings_common::node`, which
+//! TypeScript polls until it has a result.
 
 #![cfg(feature = "bindings")]
 #![allow(

@@ -1,4 +1,9 @@
-//! A node's calls and the events of its sockets. `tidings_common::node` has the steps.
+//! `Node`, the client that the WebAssembly module exports to TypeScript.
+//!
+//! Through it, TypeScript connects, publishes, flushes and closes. Rust does no I/O here, so
+//! TypeScript also reports socket events, stores the publisher's epochs and supplies renewed
+//! invitations. A call that must wait returns a `Step` to poll, whose rules are in
+//! `tidings_common::node`.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Views of which members are connected. The core has their rules.
+//! The Rust half of JavaScript's `Presence`, a live view of which members of a realm are connected.
+//! The core has its rules, and this file converts its members and changes to JavaScript objects.
 
 use js_sys::Array;
 use tidings::presence::{Absence, Change, Member};

@@ -1,4 +1,6 @@
-//! Readers. `tidings_common::node` has their steps, and `src/position.ts` stores their positions.
+//! The Rust half of JavaScript's `Reader`, with which a program subscribes, takes messages and
+//! notices, and commits its read position. `tidings_common::node` has the shared rules, and
+//! `src/position.ts` stores the positions.
 //!
 //! TypeScript calls `take` until it returns an item. Items stay in the core's queue until then, and
 //! errors are those of the other drivers, with one exception. If a station refuses a node that

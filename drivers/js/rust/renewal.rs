@@ -1,4 +1,5 @@
-//! Keeps a node admitted, with the invitations that `src/renewal.ts` fetches.
+//! Keeps a JavaScript node admitted to its private realm, by replacing its invitation (its expiring
+//! credentials) with those that `src/renewal.ts` fetches.
 //!
 //! A page may stay open for longer than its invitation lasts, on a device that sleeps or has a
 //! wrong clock. `Schedule` decides when to fetch the next invitation, and `Correction` adjusts the

@@ -1,4 +1,5 @@
-//! Collects what the endpoint asks of the sockets during one turn.
+//! Queues the dials, writes and hang-ups that the core asks of JavaScript's sockets during one
+//! *turn*, or round of its work.
 //!
 //! A program can supply its own WebSocket, whose methods might call the node again. The driver
 //! therefore carries out the orders only after it has released its lock.

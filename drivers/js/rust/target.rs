@@ -1,4 +1,7 @@
-//! What `open` takes: an invitation, or a station's address.
+//! Parses the *target* that a JavaScript program passes to `open`: a station's address, or an
+//! invitation, the JSON with the addresses and credentials for a private realm.
+//!
+//! From it, the node gets its settings, its key and the URLs that its sockets open.
 
 use tidings::crypto::SecretKey;
 use tidings::grant::Grant;

@@ -1,4 +1,8 @@
-//! What `Latest` and `Presence` have in common: a refused view needs a new invitation.
+//! Lets JavaScript's two live views recover when a station refuses the node as no member. `Latest`
+//! holds the last value of each topic, and `Presence` shows which members are connected.
+//!
+//! Open views are registered with the driver, so that a refusal makes it ask for a new invitation.
+//! A view's first load waits for that invitation instead of failing.
 
 use tidings::Client;
 use tidings::code::SubscribeRefusal::NotAllowed;

@@ -1,4 +1,8 @@
-//! The output of `tidings invite --json`, which is one JSON object with these fields:
+//! Parses an *invitation*, which holds the addresses and credentials that a node needs to join a
+//! private realm. It also writes the invitation for the holder of a *pass*, a short-lived
+//! permission for a non-member to read.
+//!
+//! An invitation is the output of `tidings invite --json`, one JSON object with these fields:
 //!
 //! | Field | Content |
 //! |---|---|

@@ -1,4 +1,6 @@
-//! Facts and notices as the lines of `tidings sub --json`, and the check of `tidings verify`.
+//! Writes facts (received messages) and notices as the JSON lines of `tidings sub --json`, and
+//! verifies a file of such lines as `tidings verify` does. The command and the libraries thus share
+//! one format. This crate also parses the JSON invitations with which nodes join a private realm.
 //!
 //! Each `write_` function appends one JSON object and a line feed to a buffer. Times are Unix
 //! milliseconds, and ids are lower-case hex. A byte string in a payload becomes `{"bytes":"HEX"}`.

@@ -1,4 +1,5 @@
-//! Writes one JSON object as a line, with its fields in the order of the calls.
+//! Writes one JSON object as a line, with its fields in the order of the calls. The writers of
+//! facts and notices build their output with it.
 
 use serde::Serialize;
 

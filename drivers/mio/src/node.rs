@@ -1,4 +1,5 @@
-//! A node: the core's `Client` on its own thread or in the application's event loop.
+//! Runs a node (client) without an async runtime: the core's `Client`, on its own thread or in the
+//! application's event loop.
 //!
 //! `Node` is the shared handle to the thread of `thread.rs`, and `PollDriver::node` makes a node
 //! without that thread. This file has the lower-level calls, while `open`, `send` and `read` are in

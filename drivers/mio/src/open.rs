@@ -1,4 +1,6 @@
-//! Opening a node, and sending. `tidings_common::node` has the steps, and this file blocks on them.
+//! The blocking calls with which a program opens a node (client), publishes, waits for the outcomes
+//! and closes it. All drivers share their logic as steps in `tidings_common::node`, and this file
+//! blocks on them.
 //!
 //! A *step* is a closure that returns `None` until its call has a result. `until` repeats it after
 //! each change of the node, and at least every `TICK`.

@@ -1,8 +1,9 @@
-//! A station server: the core's `Station` with a listening socket.
+//! Runs a station (server) without an async runtime, by giving the core's `Station` a listening
+//! socket.
 //!
 //! `StationServer` runs it on the thread of `thread.rs`, and starts the threads that store its kept
-//! realms. `PollDriver::station` runs it in the application's own loop, and refuses settings with a
-//! kept realm, because nothing would run the store.
+//! (persistent) realms. `PollDriver::station` runs it in the application's own loop, and refuses
+//! settings with a kept realm, because nothing would run the store.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

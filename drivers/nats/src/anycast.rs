@@ -1,4 +1,5 @@
-//! Carries anycast publications, including calls, between the stations of a backbone.
+//! Carries anycast publications, including calls, between the stations (servers) that share a NATS
+//! backbone.
 //!
 //! An anycast must reach only one subscriber, so it cannot use the shared stream. `forward` sends
 //! it as a NATS request to a queue group. Each station with a matching subscriber runs `serve`, and

@@ -1,4 +1,6 @@
-//! `Backbone`, the builder that holds the NATS settings and starts a station with them.
+//! `Backbone`, the builder that holds the NATS settings and starts a station (server) with them.
+//! Stations on one *backbone* share their publications through JetStream, so that a subscriber can
+//! resume at any of them.
 //!
 //! Starting connects to NATS, finds or creates the streams, and runs the tasks that connect them to
 //! the station.

@@ -1,8 +1,11 @@
-//! Keeps a station and its streams in agreement on batch signatures.
+//! Keeps a station and its JetStream streams in agreement on whether they allow *batch signatures*,
+//! where one signature covers several publications. A station that does not allow them refuses a
+//! stream that does.
 //!
-//! A single station allows batch signatures by default, so an uploaded history can have them
-//! although its operator has never asked for them. The stations then follow the stream, even while
-//! they run. Nothing here turns them off, because nobody could read the batches afterwards.
+//! A single station allows batch signatures by default, so a history that was uploaded from it to
+//! NATS can have them although its operator has never asked for them. The stations then follow the
+//! stream, even while they run. Nothing here turns them off, because nobody could read the batches
+//! afterwards.
 
 use async_nats::jetstream::stream::Config;
 use serde_json::json;

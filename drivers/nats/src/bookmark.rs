@@ -1,4 +1,5 @@
-//! Detects at startup that a realm's stream lacks history, and gives its readers a gap.
+//! Detects at startup that a realm's stream lacks history, and gives its readers a *gap*, a notice
+//! that publications may be missing.
 //!
 //! NATS may have lost or rolled back the stream while the station was down, and a stream of layout
 //! 1 has no id that would show this. The station's folder therefore stores a *bookmark*: the

@@ -1,5 +1,5 @@
-//! Gives an upload exclusive use of a realm's stream, and then replaces the stream or gives it
-//! back.
+//! Gives an *upload*, which copies a history from disk to JetStream, exclusive use of a realm's
+//! stream, and then replaces the stream or gives it back.
 //!
 //! Replacing a stream deletes it, so the steps are ordered to lose nothing if the upload fails.
 //! `claim` *closes* the stream: it changes the subject, so that no station can append. If the

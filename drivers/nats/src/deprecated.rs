@@ -1,4 +1,6 @@
-//! The steps of an upload as the commands of 0.1.5 and 0.1.6 call them, on top of a [`Claim`].
+//! Keeps the former calls for uploading a history to JetStream, so that versions 0.1.5 and 0.1.6 of
+//! the `tidings` command still compile with this crate. They are built on a [`Claim`], an upload's
+//! exclusive use of a stream.
 
 use tidings::store::Retention;
 use tidings::{RealmId, WallMs};

@@ -1,5 +1,6 @@
-//! Downloads a whole stream for a backup or an upload, up to the end that it had when the download
-//! began.
+//! Reads a whole JetStream stream, up to the end that it had when the download began. A backup uses
+//! this, and so does an upload that must copy a stream's publications before it replaces that
+//! stream.
 
 use std::fmt;
 

@@ -1,4 +1,5 @@
-//! The error that a program gets if its station cannot start on a NATS backbone.
+//! The error that a program gets if its station (server) cannot start on a *backbone*, the NATS
+//! JetStream that several stations share.
 
 use std::fmt;
 

@@ -1,4 +1,5 @@
-//! Plumbing for the command. It is unstable, and not part of the public interface.
+//! Exposes what the `tidings` command needs to back up, upload and restore JetStream streams, and
+//! to detect lost history at startup. It is unstable, and not part of the public interface.
 
 use tidings_tokio::{StationServer, StationServerBuilder};
 

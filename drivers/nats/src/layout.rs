@@ -1,4 +1,5 @@
-//! The names and settings of a backbone's streams and subjects.
+//! Defines the names, settings and message formats of the NATS streams and subjects that make up a
+//! *backbone*. All stations (servers) that share it must agree on them.
 //!
 //! `NAME` is the backbone's name, and `REALM` is a realm's id in hex.
 //!

@@ -1,4 +1,4 @@
-//! Watches the open connection to NATS.
+//! Watches the open connection to NATS, so that a request fails with its cause instead of hanging.
 //!
 //! It tracks whether the connection is up, reports the errors that NATS sends for the connection as
 //! a whole, and applies timeouts to requests.

@@ -1,4 +1,5 @@
-//! Logs in to NATS, with the credentials that are current at each connection.
+//! The credentials with which a station logs in to NATS: a password, a token, an NKey or a JWT. The
+//! station asks for them again at each connection, so that they can change while it runs.
 
 use std::fmt;
 use std::sync::Arc;

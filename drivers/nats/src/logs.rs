@@ -1,5 +1,8 @@
-//! Connects a realm's log to its NATS stream: passes every new entry to the station, and appends
-//! the station's own entries.
+//! Connects a realm's *log*, the history of its publications, to the JetStream stream that holds
+//! it, so that all stations see the same publications.
+//!
+//! It passes every new entry to the station, and appends the station's own entries. It also reports
+//! a second stream that stores the same subject.
 
 use std::time::Duration;
 

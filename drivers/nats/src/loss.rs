@@ -1,4 +1,5 @@
-//! Tells the operator that NATS has lost a stream under a running host, and keeps its limits.
+//! Tells the operator that NATS has lost a stream under a running *host*, a station of
+//! `tidings up`, and gives the replacement stream the limits of the lost one.
 //!
 //! The station creates a missing stream again, marks the gap and goes on. So nothing else shows
 //! that the history needs a restore. The new stream has the settings of one host or of a backup,

@@ -1,4 +1,5 @@
-//! Passes records directly between running stations, without JetStream.
+//! Passes signed membership records directly between running stations over core NATS, so that a
+//! revocation (a *tombstone*) spreads even if JetStream fails.
 //!
 //! A stream may have lost a tombstone, or have no room for it. A station therefore announces each
 //! record that it cannot append, and a starting station asks the others for their tombstones.

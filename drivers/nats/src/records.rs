@@ -1,4 +1,5 @@
-//! Shares membership records between the stations of a backbone, through three NATS streams.
+//! Shares membership records between stations (servers) through three NATS streams, so that all of
+//! them agree on who is a member.
 //!
 //! Stations only append to the streams. When a station reads two versions of a record, their
 //! contents decide which one wins, and not their order. An outdated station therefore cannot

@@ -1,7 +1,8 @@
-//! The main loop of a station on a backbone.
+//! The main loop of a station on a *backbone*, the NATS JetStream that several stations share.
 //!
-//! The core does no I/O, but asks for appends, reads and anycasts. This loop starts a task for each
-//! request, and passes the result back to the station.
+//! The core does no I/O, but asks for appends, reads and anycasts (publications for only one
+//! subscriber). This loop starts a task for each request, and passes the result back to the
+//! station.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Converts JetStream's stream configuration and state into the core's types for the retention and
-//! the extent of a log.
+//! Converts JetStream's stream configuration and state into the core's types, because the core
+//! knows nothing of NATS. `Retention` has a log's limits, and `Extent` says which entries it holds.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Checks, before an upload, whether it may replace a realm's stream.
+//! Checks whether an *upload*, which copies a history from disk to JetStream, may replace a realm's
+//! stream.
 //!
 //! An upload must not destroy publications. It is allowed if the stream has none, if they are all
 //! later than the uploaded log, or if the stream began with the same log. In the last two cases,

@@ -1,5 +1,5 @@
-//! Connects to a backbone's streams without starting a station, so that backups can read them and
-//! uploads can replace them.
+//! Connects to the stations' JetStream streams without starting a station, so that a backup can
+//! read them, and an upload can replace them with a history from disk.
 
 use std::fmt;
 

@@ -1,4 +1,5 @@
-//! The description that marks a stream as an unfinished upload, so that no station uses it.
+//! The description that marks a JetStream stream as an unfinished *upload* of a history from disk,
+//! so that no station uses it.
 //!
 //! ```text
 //! tidings layout 2, unfinished upload[, N ms][, refuse][, batch signatures][ with the save NAME]

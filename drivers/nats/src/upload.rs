@@ -1,4 +1,8 @@
-//! Writes a history into the new stream of a claim, and the records into theirs.
+//! Uploads a realm's history from disk to JetStream, to move it to NATS or to restore a backup.
+//!
+//! `Size` first measures whether the history fits. `Upload` then fills the new stream that
+//! `claim.rs` has created, and opens it to the stations. Membership records go to their own
+//! streams.
 //!
 //! An upload can be killed at any step. Until its last request, the stream has a subject and a
 //! description that no station accepts, and the next upload replaces such a stream.

@@ -1,5 +1,8 @@
 //! Polls the limits and the size of a realm's stream, and reports them to the station for its
 //! status and its warnings.
+//!
+//! Each poll also brings the station and the stream into agreement on batch signatures
+//! (`batches.rs`). Under `tidings up`, it checks whether NATS has lost the stream too (`loss.rs`).
 
 use std::time::Duration;
 

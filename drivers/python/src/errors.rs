@@ -1,4 +1,5 @@
-//! Chooses the Python exception for each error. `_errors.py` defines the classes.
+//! Converts each Rust error into the Python exception that a program can catch, with its details.
+//! `_errors.py` defines the classes.
 
 use pyo3::import_exception;
 use pyo3::prelude::*;

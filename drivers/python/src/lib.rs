@@ -1,4 +1,5 @@
-//! The extension module `tidings._native`. `python/tidings/_native.pyi` declares its interface.
+//! The extension module `tidings._native`, through which the Python package uses the Rust client.
+//! `python/tidings/_native.pyi` declares its interface.
 //!
 //! No call here waits for the network. It returns a `Step`, which the Python code polls from a
 //! thread or from a task. No Rust thread touches Python.

@@ -1,4 +1,5 @@
-//! A reader that several threads or tasks may share.
+//! The native half of Python's `Reader`, with which a program receives a subscription's messages
+//! and commits its read position. Several threads or tasks may share it.
 //!
 //! It wraps the mio driver's reader with a timeout of zero, so that no caller holds the lock while
 //! it waits. `next` and `next_fact` return a `Step`, which Python polls, and each item goes to one

@@ -1,4 +1,5 @@
-//! What `Latest` and `Presence` have in common: a view that several threads or tasks may share.
+//! Lets several Python threads or tasks read, await and close one live view. `Latest`, the last
+//! value of each topic, and `Presence`, the connected members, both build on it.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! How a node's thread wakes a Python thread or an event loop, without the GIL.
+//! Lets a node's Rust thread wake a waiting Python call without taking the GIL. A blocked thread is
+//! unparked, and an event loop watches a socket that becomes readable.
 
 use std::io::{Read, Write};
 use std::os::fd::{AsRawFd, RawFd};

@@ -1,4 +1,5 @@
-//! A client or station behind a mutex, with its links and its timer.
+//! Runs the core's client or station, which does no I/O itself, on tokio: behind a mutex, with its
+//! links (connections) and its timer.
 //!
 //! No task owns the core. The program's handles, one task per link and the timer's task all call it
 //! through `Engine`. Each call locks the core, dispatches the resulting actions and updates the

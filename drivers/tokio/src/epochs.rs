@@ -1,4 +1,7 @@
-//! Stores epochs for the calls that publish, without blocking the runtime.
+//! Stores epochs on disk for the calls that publish, without blocking the runtime.
+//!
+//! An *epoch* is a number that tells a publisher's runs apart. It is stored before its first use,
+//! so that a restarted publisher never repeats a sequence number within one epoch.
 //!
 //! The client refuses a publication whose epoch is not stored yet. The call then has a block of
 //! epochs stored on a blocking thread, and offers its publication again. It keeps its place in the

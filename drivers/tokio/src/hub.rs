@@ -1,4 +1,5 @@
-//! In-process topics, alone or behind network subscriptions.
+//! In-process topics, which spread messages over a program's own tasks and collect their
+//! acknowledgements. The messages come from the program itself or from network subscriptions.
 //!
 //! This module re-exports [`tidings_hub`]. It adds [`Feed`], which moves a subscription's facts
 //! into a topic, and [`Routes`], which runs the routes of a configuration.

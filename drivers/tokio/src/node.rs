@@ -1,4 +1,4 @@
-//! A node: the core's `Client` on a tokio runtime.
+//! Runs a node (client) on a tokio runtime, because the core's `Client` does no I/O itself.
 //!
 //! `NodeBuilder` starts an `Engine`, which has the lock, the links and the timer. `NodeHost`
 //! carries out the actions that only a client has: it wakes readers, passes outcomes to their

@@ -1,4 +1,4 @@
-//! Publishing, with or without waiting.
+//! Publishes from a tokio node, with or without waiting, for programs that choose their own policy.
 //!
 //! These are the lower-level calls, which return the core's refusals and outcomes as they are.
 //! `try_publish` offers a publication once, and returns a `Pending` for its outcome. `publish`

@@ -1,4 +1,5 @@
-//! Turns a handle with an async method for its next item into a `Stream`.
+//! Turns a handle with an async method for its next item into a `Stream`, for the `into_stream`
+//! methods of readers, services and views.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

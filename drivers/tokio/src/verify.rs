@@ -1,4 +1,5 @@
-//! A thread pool that verifies signatures outside the lock.
+//! A thread pool that verifies the signatures of a node's received messages outside the lock on the
+//! core, so that a subscriber can use several CPU cores.
 //!
 //! The core drops facts when too many checks are outstanding, and answers can release all of them
 //! into one subscriber's queue. Links therefore stop reading at a quarter of

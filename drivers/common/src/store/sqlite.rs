@@ -1,4 +1,6 @@
-//! What the stores on SQLite share: checksummed rows, the checks of a file, and a spare file.
+//! What the two stores on SQLite, a station's log and a publisher's outbox, share to survive damage
+//! and full disks: checksummed rows, the checks of a file and of its errors, file locks, and a
+//! spare file that reserves disk space.
 
 pub(super) mod failure;
 pub(super) mod file;

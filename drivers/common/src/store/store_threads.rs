@@ -1,4 +1,5 @@
-//! Runs the store of each kept realm on a thread of its own, outside the station's lock.
+//! Runs the store of each kept (persistent) realm on a thread of its own, outside the station's
+//! lock.
 //!
 //! A store blocks on its disk, which must stall neither the links nor another realm. The driver
 //! calls `poll` to pass the station's requests to the threads, and each result returns through

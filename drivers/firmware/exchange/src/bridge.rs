@@ -1,4 +1,5 @@
-//! The host's end of the serial line. It connects the device to a station, and can cut the line.
+//! Connects the emulated device's serial line to a station over TCP, because the firmware under
+//! test has no network. The test can cut the line to simulate an outage.
 
 #[path = "../../src/escape.rs"]
 mod escape;

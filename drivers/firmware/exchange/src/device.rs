@@ -1,4 +1,7 @@
-//! The firmware under QEMU, with its stored files and its serial line.
+//! Runs the firmware under QEMU for the end-to-end test.
+//!
+//! `Device` writes the files that the firmware needs, such as its key, boots it, and follows its
+//! console output. It can cut the serial line, and finally checks the firmware's use of memory.
 
 use std::fs;
 use std::net::TcpListener;

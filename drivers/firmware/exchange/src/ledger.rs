@@ -1,6 +1,8 @@
-//! Compares what a node received with what was published.
+//! Checks, for the firmware's end-to-end test, that a node has received every published fact
+//! (message) once and in order.
 //!
-//! An entry has the form `TOPIC SEQ PAYLOAD`, followed by `late` for a late fact.
+//! The nodes report in different ways, so each fact first becomes a line of text. Such an entry has
+//! the form `TOPIC SEQ PAYLOAD`, followed by `late` for a late fact.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
-//! A tokio node, a mio node, the C example and the firmware exchange facts through one station.
+//! The end-to-end test of the firmware. A tokio node, a mio node, the C example and the firmware
+//! exchange facts (messages) through one station, and each must arrive once and in order.
 //!
-//! A fifth node sends sealed facts to the firmware. The firmware's line is cut for the second of
-//! three rounds. `drivers/firmware/run` starts this program.
+//! A fifth node sends sealed (encrypted) facts to the firmware. The firmware's line is cut for the
+//! second of three rounds. `drivers/firmware/run` starts this program.
 //!
 //! With `--tls` in place of the C example, the station listens on `tls://`, and no C node takes
 //! part. With `--member`, it runs the test in `member.rs` instead.

@@ -1,7 +1,10 @@
-//! The firmware with an `Endpoint` joins a realm of `tidings up`, and answers sealed orders.
+//! Tests that the firmware with a full `Endpoint` works as a member of a private realm, within its
+//! memory and across a power cut. The device joins a realm of `tidings up`, and answers *orders*,
+//! which are sealed (encrypted) test messages.
 //!
-//! The orders are chosen to need the most memory. Some are days old, so the device pulls whole
-//! ranges of keys. Others come as a backlog, and from more runs than a position holds.
+//! The orders are chosen to need the most memory. Some are days old, so the device fetches whole
+//! ranges of past keys. Others come as a backlog, and from more runs of the publisher than the
+//! device's saved read position holds.
 
 use std::fs;
 use std::net::TcpListener;

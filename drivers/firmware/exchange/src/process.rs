@@ -1,4 +1,5 @@
-//! A child process whose output is read line by line.
+//! Runs a child process, such as QEMU or a station, and collects its output line by line, so that
+//! the firmware's test can wait for a certain line.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};

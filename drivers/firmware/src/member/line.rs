@@ -1,4 +1,5 @@
-//! A serial line that serves as a socket. The bridge at its other end makes the TCP connection.
+//! Makes a serial line serve as the firmware's socket to its station, because the board has no
+//! network. A bridge program at the line's other end makes the TCP connection.
 
 use embedded_io::{Read, ReadReady, Write, WriteReady};
 

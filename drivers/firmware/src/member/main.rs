@@ -1,8 +1,9 @@
-//! A whole member of a private realm on a Cortex-M4, with an allocator but without `std`.
+//! Example firmware that runs a full member of a private realm, which admits only invited nodes, on
+//! a Cortex-M4. It has an allocator but no `std`.
 //!
-//! An [`Endpoint`] runs TLS and pulls the group's keys. The device reads sealed orders, answers
-//! each with a sealed fact, and resumes after a power cut. To port it, replace `board.rs`,
-//! `host.rs`, `platform.rs` and `memory.x`, and on a network also `line.rs`.
+//! An [`Endpoint`] runs TLS and fetches the keys for encrypted topics. The device reads encrypted
+//! orders, answers each with an encrypted message, and resumes after a power cut. To port it,
+//! replace `board.rs`, `host.rs`, `platform.rs` and `memory.x`, and on a network also `line.rs`.
 
 #![no_std]
 #![no_main]

@@ -1,5 +1,7 @@
-//! The application. It takes one order at a time, and commits it once its answer has an outcome.
+//! The example application of the member firmware, which reads orders from one topic and answers
+//! each on another.
 //!
+//! It takes one order at a time, and commits its read position only once the answer has an outcome.
 //! A backlog therefore stays at the station. A power cut can repeat an order, but cannot lose one.
 
 use alloc::format;

@@ -1,4 +1,5 @@
-//! What this image needs from its host beyond `host.rs`: the date, and files of any length.
+//! Gives the member firmware the date, and files of any length such as its saved read position. The
+//! emulated board has neither, so they come through semihosting, like the services in `host.rs`.
 
 use alloc::vec::Vec;
 use core::ffi::CStr;

@@ -1,4 +1,8 @@
-//! Creates the topics, bindings and routes of a checked configuration.
+//! Applies a checked configuration to a hub, the message bus within one process.
+//!
+//! It creates the topics, the *bindings* through which components use a topic under an alias, and
+//! the descriptions of the *routes*, which forward messages between topics or to and from the
+//! network.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
-//! Orders byte strings so that each follows others that it resembles.
+//! Orders the function bodies of a WebAssembly module so that similar ones stand together, which
+//! makes the gzipped download smaller.
+//!
+//! gzip finds only what repeats within 32 KiB. `order` treats the bodies as byte strings, and
+//! always picks next the one that shares the most with those just before it.
 
 use std::collections::BTreeMap;
 

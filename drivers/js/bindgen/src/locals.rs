@@ -1,4 +1,5 @@
-//! Gives the locals of all functions the same numbers.
+//! Renumbers the locals of a WebAssembly module so that they start at the same index in most
+//! functions, which makes the module compress better.
 //!
 //! A function's locals are numbered after its parameters. The first one holds the address of its
 //! stack frame, which much of its code names. Equal code therefore has other bytes in a function

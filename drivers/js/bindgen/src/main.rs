@@ -1,6 +1,8 @@
-//! Usage: `tidings-bindgen MODULE FOLDER [--shrink]`. Writes `native.js`, its types and its module.
+//! The build tool that generates the JavaScript bindings for the npm package's WebAssembly module.
+//! It runs wasm-bindgen, and writes `native.js`, its types and its module.
 //!
-//! `--shrink` takes some seconds, and makes the download smaller.
+//! Usage: `tidings-bindgen MODULE FOLDER [--shrink]`. `--shrink` takes some seconds, and makes the
+//! download smaller.
 
 mod likeness;
 mod locals;

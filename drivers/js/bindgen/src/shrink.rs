@@ -1,4 +1,5 @@
-//! Rewrites a module so that it compresses better. Every function still does the same.
+//! Rewrites the npm package's WebAssembly module so that it compresses better, and so downloads
+//! faster. Every function still does the same.
 //!
 //! - Equal functions become one.
 //! - The functions with the most calls come first, where an index takes one byte.

@@ -1,5 +1,5 @@
-//! Collects the numbers of one sequence that the publisher's tallies list as sent, so that the
-//! verifier can find the facts that no tally covers.
+//! Collects the numbers of one sequence that the publisher's *tallies* (signed manifests) list as
+//! sent, so that the verifier can find the facts (messages) that no tally covers.
 
 use std::ops::Range;
 

@@ -1,5 +1,6 @@
-//! The trait through which a verifier fetches the group keys and the membership terms that its file
-//! lacks. By default, it stays offline.
+//! The trait through which the verifier of an exported file fetches what that file lacks: the keys
+//! that decrypt payloads, and the *terms*, the records of when each publisher was a member. By
+//! default, it stays offline.
 
 use tidings::crypto::Subkey;
 use tidings::record::{Record, RecordKey};

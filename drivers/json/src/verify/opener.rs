@@ -1,5 +1,6 @@
-//! Decrypts the sealed payloads of an export, so that the verifier can compare them with the
-//! printed ones. It also refuses an unsealed fact if its group requires sealing.
+//! Decrypts the sealed (encrypted) payloads in an exported file of messages, so that the verifier
+//! can compare them with the printed ones. It also refuses an unencrypted message if its topic
+//! belongs to a group that requires encryption.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,5 +1,5 @@
-//! What the caller requires an export to prove: for which span of time, and for which publishers,
-//! it must be complete.
+//! What the caller requires an exported file of messages to prove: for which span of time, and for
+//! which publishers, the verifier must find it complete.
 
 use std::collections::BTreeSet;
 

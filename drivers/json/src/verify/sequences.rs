@@ -1,4 +1,5 @@
-//! Finds missing, repeated and reused sequence numbers.
+//! Finds missing, repeated and reused sequence numbers in an exported file of messages, so that the
+//! verifier notices a message that was left out, or two that conflict.
 //!
 //! Memory holds only *spans* of consecutive numbers. The digest of each number lies in a file. A
 //! span takes space there in extents that double in size, so its index grows with the logarithm of

@@ -1,5 +1,6 @@
-//! Verifies the signatures of stored publications. Those of one batch share a signature, which is
-//! checked only once.
+//! Verifies the signatures of stored publications, for the checks of an exported file and of a
+//! station's log. Publications that were signed as one batch share a signature, which is checked
+//! only once.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,4 +1,5 @@
-//! Sorts the tallies of a file by publisher and id, so that the order of its lines decides nothing.
+//! Sorts the *tallies* of an exported file, the publishers' signed lists of what they have sent, by
+//! publisher and id. The verifier's result thus does not depend on the order of the lines.
 //!
 //! A file can have more tallies than facts. They therefore go to a temporary file in sorted
 //! batches, and memory holds one tally of each batch while those are merged.

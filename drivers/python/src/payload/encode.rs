@@ -1,4 +1,5 @@
-//! Encodes a Python value. `_convert.py` converts the types that a payload lacks.
+//! Encodes a Python value as the CBOR payload of a publication, and names the faulty part if that
+//! fails. `_convert.py` converts the types that a payload lacks.
 //!
 //! The first pass runs no Python code, so nothing can change the value meanwhile. If it meets
 //! another type, a second pass starts again and converts.

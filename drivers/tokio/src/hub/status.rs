@@ -1,5 +1,5 @@
-//! The counters and the state of each route, which its task updates and the application reads for
-//! monitoring.
+//! The counters and the state of each *route*, a task that forwards messages into, out of or
+//! between in-process topics. The task updates them, and the application reads them for monitoring.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

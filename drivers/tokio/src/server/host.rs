@@ -1,4 +1,4 @@
-//! How the engine runs a station.
+//! Adapts the core's `Station` (server) to the tokio driver's engine.
 //!
 //! The engine has the lock, the links and the timer, for nodes and stations alike. `StationHost`
 //! adds what only a station needs: it dials its peers in a mesh, gives each link a verifier for

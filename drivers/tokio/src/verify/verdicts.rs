@@ -1,4 +1,5 @@
-//! Restores the order of checks that finish on different threads.
+//! Restores the order of signature checks that finish on different threads, so that the core gets
+//! their results in the order in which it asked.
 //!
 //! Without this, later facts would overflow the core's reorder buffer while one thread is
 //! descheduled.

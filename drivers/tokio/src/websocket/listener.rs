@@ -1,4 +1,5 @@
-//! The settings of a WebSocket listener: its address, its origins and its proxies.
+//! The settings of a station's WebSocket listener for browsers: its address, the origins whose
+//! pages may connect, and the proxies that it trusts to report a client's address.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};

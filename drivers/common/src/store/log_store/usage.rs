@@ -1,4 +1,5 @@
-//! Keeps the station's latest snapshot of what each publisher has stored today.
+//! Saves and loads the station's latest snapshot of what each publisher has stored today in a log,
+//! so that the publishers' quotas survive a restart.
 //!
 //! The snapshot has its own table and its own transaction, so that neither damage to it nor a
 //! failure to write it can cost an entry. Without it, a station counts the entries again.

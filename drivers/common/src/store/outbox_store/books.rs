@@ -1,4 +1,5 @@
-//! Keeps the [`Book`] of each realm in step with the facts that leave the outbox.
+//! Keeps the [`Book`] of each realm in step with the facts that leave the outbox, a publisher's
+//! send queue on disk.
 //!
 //! A book collects the sequence numbers for the next *tally*, the publisher's signed list of what
 //! it has sent. `Books` loads the books within a transaction, and `finish` writes the changed ones,

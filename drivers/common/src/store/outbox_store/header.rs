@@ -1,10 +1,11 @@
 //! The rows of an outbox that say which facts it must contain: the totals, the queues, and which
 //! queues are not empty.
 //!
-//! An outbox has one queue for each topic, which is *busy* while facts wait in it. These rows must
-//! agree with each other, so a transaction that removes facts collects its updates in `Changes`,
-//! and writes them together. The store relies on them to notice a missing fact. If one of them is
-//! unreadable itself, the call fails as damaged.
+//! An outbox holds a publisher's facts (messages) on disk until a station accepts them. It has one
+//! queue for each topic, which is *busy* while facts wait in it. These rows must agree with each
+//! other, so a transaction that removes facts collects its updates in `Changes`, and writes them
+//! together. The store relies on them to notice a missing fact. If one of them is unreadable
+//! itself, the call fails as damaged.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,4 +1,5 @@
-//! Shows what an outbox holds, and drops facts at an operator's request.
+//! Shows what waits in an outbox, a publisher's send queue on disk, and drops facts at an
+//! operator's request.
 //!
 //! `tidings outbox` uses these calls, and a node's `drain` follows its progress with `ends` and
 //! `waiting`. Each topic has a *queue*, which is *busy* while facts wait in it. A fact that can

@@ -1,4 +1,5 @@
-//! Lets the facts of a burst share one transaction, and still survive their process.
+//! Lets a burst of facts (messages) share one transaction in an outbox, a publisher's send queue on
+//! disk, and still survive a crash of their process.
 //!
 //! A commit costs several times as much as the fact itself. So a connection that appends in quick
 //! succession keeps its transaction open, and also writes each fact to `outbox.journal`. If that

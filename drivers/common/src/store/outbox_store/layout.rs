@@ -1,4 +1,5 @@
-//! The tables of an outbox, and the encodings of their rows.
+//! The SQLite tables of an outbox, a publisher's send queue on disk, and the encodings of their
+//! rows.
 //!
 //! Each topic has a *queue* of facts that wait for a station. A fact's *index* is its place in that
 //! queue, and differs from its sequence number, which starts again in each epoch. A fact that can

@@ -1,4 +1,5 @@
-//! Gives a fact its queue and its number, within a transaction.
+//! Appends a fact (message) to its topic's queue in an outbox, where it waits on disk for a
+//! station, and gives it a sequence number in the same transaction.
 //!
 //! An outbox has one queue for each topic, and numbers its facts from 1 within an *epoch*. A number
 //! must never be used twice, even if the folder was restored from a copy. So a queue needs a higher

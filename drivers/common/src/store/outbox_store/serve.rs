@@ -1,6 +1,7 @@
-//! Carries out the requests of the core's `Sender`.
+//! Carries out the requests of the core's `Sender` on an outbox, the database in which a
+//! publisher's facts (messages) wait until a station accepts them.
 //!
-//! The `Sender` drains an outbox without doing I/O. It asks the store to `find` a queue with
+//! The `Sender` drains the outbox without doing I/O. It asks the store to `find` a queue with
 //! waiting facts, to `load` them, and to `commit` its progress: new signatures, and the facts to
 //! remove or set aside. One damaged row must not strand the others. So a damaged fact loads as
 //! `None`, and a commit that meets damage is repeated in ways that avoid the damaged pages.

@@ -1,4 +1,4 @@
-//! Turns tallies on, and stores those that are due.
+//! Turns tallies on for an outbox, a publisher's send queue on disk, and stores those that are due.
 //!
 //! A *tally* is a publisher's signed list of what it has sent, from which readers can prove that
 //! they lack nothing. The core's `Book` of each realm decides when one is due, and what it says.

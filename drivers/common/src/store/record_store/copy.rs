@@ -1,4 +1,5 @@
-//! Copies an open store for a backup. The station's writes continue meanwhile.
+//! Copies a station's open database of membership records for a backup. It reads from a snapshot,
+//! so that the station's writes continue meanwhile.
 
 use std::error::Error;
 use std::sync::{Mutex, PoisonError};

@@ -1,4 +1,5 @@
-//! Tells damage in the file from a disk that fails.
+//! Classifies the errors of SQLite, so that a store can tell damage in its file from a disk that
+//! fails or is full.
 //!
 //! On Unix, SQLite reports a read that fails with `EIO` as `SQLITE_CORRUPT`. That code therefore
 //! proves damage only if no system call has failed, which `errno` shows.
