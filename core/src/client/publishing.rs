@@ -1,17 +1,16 @@
 //! Outgoing publications, from numbering and signing until their outcome is known.
 //!
 //! A publication may go to several stations, and each of them may answer, refuse or fall silent.
-//! `Publishing` keeps it as an `Unsettled` under its ticket (handle), and *settles* it exactly
-//! once: it removes the publication and reports one outcome to its `Audience`. That happens when
-//! the answers are complete, at its deadline, when the application or the outbox (a send queue on
-//! disk) takes it back, or when the client closes. Without any answer by the deadline, the outcome
-//! is `Unknown`. When the tickets or a link's window are used up, a new request is refused with
-//! `WouldBlock`.
+//! `Publishing` tracks it until it can report exactly one outcome to the sender, which is called
+//! *settling*. That happens when the answers are complete, at its deadline, when the application or
+//! the outbox (a send queue on disk) takes it back, or when the client closes. Without any answer
+//! by the deadline, the outcome is `Unknown`. If too many publications are unsettled, or a link's
+//! window is full, a new request is refused with `WouldBlock`.
 //!
 //! A client with `resend_for` is *resending*: it also retries after a transient refusal, such as
-//! `draining`, and it keeps each sequence in order while it does.
+//! `draining`, and it keeps each topic's publications in order while it does.
 //!
-//! `send` takes a request up to the links, and this file follows the answers. `reassign` finds
+//! `send` signs and queues a publication, and this file follows the answers. `reassign` finds
 //! another link after a lost link or a transient refusal. `stored` serves the outbox.
 
 mod buffers;

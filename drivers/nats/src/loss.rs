@@ -1,9 +1,10 @@
-//! Tells the operator that NATS has lost a stream under a running *host*, a station of
-//! `tidings up`, and gives the replacement stream the limits of the lost one.
+//! Tells the operator that NATS has lost a JetStream stream while this station was using it, and
+//! gives the replacement stream the limits of the lost one.
 //!
 //! The station creates a missing stream again, marks the gap and goes on. So nothing else shows
-//! that the history needs a restore. The new stream has the settings of one host or of a backup,
-//! which may be out of date, so every host that knew the lost stream widens the new one to match.
+//! that the history needs a restore. The new stream has the settings of one station, or of a
+//! restored backup. Those may be out of date, so every station that knew the lost stream widens the
+//! new one to match.
 
 use std::time::Duration;
 

@@ -6,11 +6,11 @@
 //! `Peer` dispatches frames to those four, and keeps them across links so that a short outage loses
 //! nothing that fits into the feed. A frame that comes out of turn ends the link.
 //!
-//! Everything that the peer owes from before a certain time, its *horizon*, has arrived or has been
-//! reported. A possible loss is reported as a *hole*, which subscribers see as a gap. That happens
-//! if the feed skips offsets, if the peer has lacked a filter, or if the horizon is `OUTAGE_LIMIT`
-//! old. After that long without a link, the station also discards the peer's claims and the feed
-//! for it.
+//! The peer's *horizon* is the time up to which this station has received its publications, or has
+//! reported them as lost. Such a report is a *hole*, which subscribers see as a gap. The station
+//! makes one if the feed skips offsets, if the peer did not know one of this station's filters for
+//! a while, or if the horizon is `OUTAGE_LIMIT` old. After that long without a link, the station
+//! also discards the peer's claims and the feed for it.
 
 use alloc::collections::VecDeque;
 

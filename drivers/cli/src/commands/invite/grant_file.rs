@@ -1,9 +1,9 @@
 //! Makes the grant file that an invited member needs in order to fetch encryption keys.
 //!
-//! A *grant* is a signed permission, such as the one that a member shows to the *distributor*, the
-//! key service, to get the keys of an encrypted group of topics. `tidings invite` signs that one
-//! with the organisation's key. To *list* a grant is to save a copy beside that key. A *guest* is a
-//! member whose invitation ends at a set time.
+//! A *grant* is a signed permission. The file has a new grant for the organisation's keys, and the
+//! member's other valid grants, which replacing the file would otherwise lose. The operator keeps a
+//! list of the new grants, so that `up` can warn before one ends. It omits those of *guests*, whose
+//! invitations are meant to end.
 
 use std::collections::BTreeMap;
 use std::path::Path;
