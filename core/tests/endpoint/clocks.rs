@@ -3,7 +3,7 @@
 use tidings::code::DiagnosticCode;
 use tidings::endpoint::Step;
 use tidings::latest::{Change, Status, ViewId};
-use tidings::testbed::{Host, Testbed};
+use tidings::testbed::{Host, Setup, Testbed};
 use tidings::{Action, Duration, Sources};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -156,5 +156,34 @@ fn a_member_publishes_soon_after_its_stations_clock_is_corrected() {
         bed.run_for(20 * SECOND);
         let results = bed.results(office);
         assert!(matches!(results[..], [(_, Ok(_))]), "{results:?}");
+    }
+}
+
+#[test]
+fn a_station_copies_its_peers_values_during_the_hour_after_its_clock_has_jumped() {
+    for error in [HOUR_MS, -HOUR_MS, -40 * 24 * HOUR_MS] {
+        for restarts in [false, true] {
+            let mut bed = Testbed::new(Setup::private("demo/acme").stations(2));
+            let (office, device) = (bed.invite("office"), bed.invite("device"));
+            let (right, wrong) = (bed.station(0), bed.station(1));
+            submit(&mut bed, office, "slow");
+            bed.run_for(MINUTE);
+            bed.step_clock(wrong, error);
+            if restarts {
+                bed.stop(wrong);
+                bed.run_for(20 * MINUTE);
+                bed.restart(wrong);
+            }
+            bed.run_for(MINUTE);
+            submit(&mut bed, office, "fast");
+            bed.run_for(MINUTE);
+            bed.step_clock(wrong, -error);
+            bed.cut((device, right));
+            let view = open_view(&mut bed, device, Sources::Invited);
+            bed.run_for(2 * MINUTE);
+            let live = (Status::Live, Some("fast".into()));
+            let case = format!("{error} ms, restarts: {restarts}");
+            assert_eq!(value(&mut bed, device, view), live, "{case}");
+        }
     }
 }

@@ -33,6 +33,11 @@ fn views_outlast_a_clock_that_is_behind_and_its_correction() {
 }
 
 #[test]
+fn a_view_keeps_its_value_when_it_moves_to_a_station_whose_clock_has_jumped() {
+    all_pass([705]);
+}
+
+#[test]
 fn facts_that_wait_for_their_key_neither_outlive_their_ttl_nor_get_lost() {
     all_pass([66, 99, 248]);
 }

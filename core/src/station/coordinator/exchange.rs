@@ -20,8 +20,8 @@ use crate::base::time::Now;
 use crate::code::{DiagnosticCode, PublishRefusal, SubscribeRefusal};
 use crate::station::logs::FrameResult;
 use crate::station::mesh::log_request_id;
-use crate::wire::{self, Frame, Proof, SubscribePaced, Via, capability};
-use crate::{LinkId, NodeId, RealmId, StationRef, WallMs};
+use crate::wire::{self, Frame, Freshness, Proof, SubscribePaced, Via, capability};
+use crate::{LinkId, NodeId, RealmId, StationRef};
 
 impl Station {
     /// Asks a peer for its log of a kept realm, or falls back to its feed.
@@ -165,7 +165,7 @@ impl Station {
         let result = log.sources.handle_frame(now, peer, frame, sent_after)?;
         match (result, frame) {
             (FrameResult::Event { floor, is_backlog }, Frame::Event(event)) => {
-                let place = (floor, is_backlog);
+                let place = (log.entry_dates(now, floor), is_backlog);
                 let outcome = self.admit_entry(now, link, (peer, realm), place, event, proof);
                 let refusal = match outcome {
                     PeerOutcome::Admitted => None,
@@ -200,7 +200,7 @@ impl Station {
         now: Now,
         link: LinkId,
         (peer, realm): (NodeId, RealmId),
-        (floor, is_backlog): (WallMs, bool),
+        (dates, is_backlog): (Freshness, bool),
         event: &wire::Event<'_>,
         proof: Option<&Proof>,
     ) -> PeerOutcome {
@@ -209,7 +209,7 @@ impl Station {
             _ => return PeerOutcome::Refused(PublishRefusal::Malformed),
         };
         let input = Submission {
-            floor: Some(floor),
+            entry_dates: Some(dates),
             is_backlog,
             ..self.submission(peer, Via::Mesh, publication)
         };

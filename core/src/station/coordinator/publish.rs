@@ -200,9 +200,9 @@ impl Station {
         let fingerprint = match self.verify(now, input)? {
             Some(Lookup::New(fingerprint)) => Some(fingerprint),
             None => None,
-            // Only an entry of a peer's log has a `floor`. This one may be a copy, but storing it
-            // twice is better than losing it.
-            Some(Lookup::Evicted) if input.floor.is_some() => None,
+            // This entry of a peer's log may be a copy, but storing it twice is better than losing
+            // it.
+            Some(Lookup::Evicted) if input.entry_dates.is_some() => None,
             Some(Lookup::Evicted) => {
                 self.faults.add(ObjectFault::Duplicate);
                 return Err(self.dedup_full());
@@ -233,7 +233,7 @@ impl Station {
             let remembered =
                 self.duplicates
                     .insert(now, publication, fingerprint, input.via, subscribers);
-            if remembered.is_err() && input.floor.is_none() {
+            if remembered.is_err() && input.entry_dates.is_none() {
                 let rejection = self.dedup_full();
                 return Err(self.fence(input, rejection));
             }
@@ -269,11 +269,11 @@ impl Station {
         }
         let freshness = Freshness::at(now.wall);
         // The station keeps no entry where copies are recognised elsewhere: by the station that
-        // takes a relayed anycast, or by a shared log. If an entry of a peer's log has expired,
+        // takes a relayed anycast, or by a shared log. If an entry of a peer's log is out of date,
         // subscribers recognise its copies by their numbers.
         let is_untracked = match publication.one {
             true => self.relay_origin(input).is_some(),
-            false if input.floor.is_some() => freshness.is_expired(publication.expires_at()),
+            false if input.entry_dates.is_some() => publication.check_dates(freshness).is_err(),
             false => log.is_shared(),
         };
         let mut verify = |hash: Option<&_>| {
@@ -282,7 +282,7 @@ impl Station {
                 Some(hash) => self.verifier.verify_hashed(publication, hash)?,
                 None => self.verifier.verify(publication)?,
             }
-            publication.check_dates(freshness.back_to(input.floor))
+            publication.check_dates(input.entry_dates.unwrap_or(freshness))
         };
         let lookup = match is_untracked {
             true => verify(None).map(|()| None),

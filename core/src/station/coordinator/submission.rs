@@ -14,8 +14,8 @@ use crate::station::mesh::Claimant;
 use crate::station::types::{
     Arrival, CursorId, Demand, Origin, Queue, RealmIndex, Rejection, TopicId,
 };
-use crate::wire::{Publication, Via};
-use crate::{LinkId, NodeId, StationRef, WallMs};
+use crate::wire::{Freshness, Publication, Via};
+use crate::{LinkId, NodeId, StationRef};
 
 pub(super) type Checked<T> = Result<T, Rejection<PublishRefusal>>;
 
@@ -34,8 +34,8 @@ pub(super) struct Submission<'a> {
     pub(super) topic: Option<TopicId>,
     /// Whether the signature is known to be valid.
     pub(super) verified: bool,
-    /// For an entry of a peer's log, the time at which it must not have expired.
-    pub(super) floor: Option<WallMs>,
+    /// For an entry of a peer's log, the dates that it may have.
+    pub(super) entry_dates: Option<Freshness>,
     /// Whether it is an entry of a peer's log with which the station catches up.
     pub(super) is_backlog: bool,
 }
@@ -64,7 +64,7 @@ impl Station {
                 .then(ring)
                 .flatten(),
             verified: false,
-            floor: None,
+            entry_dates: None,
             is_backlog: false,
         }
     }

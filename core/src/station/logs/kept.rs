@@ -61,7 +61,7 @@ use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::DiagnosticCode::{ClockJumped, DeliveryGap, DeliveryInterrupted};
 use crate::station::types::{CursorId, new_run_id};
 use crate::store::{Contents, Event, Extent, KeptRealm, KeptValues, Read, Request, Retention};
-use crate::wire::NUMBER_LIMIT;
+use crate::wire::{Freshness, NUMBER_LIMIT};
 use crate::{RealmId, WallMs};
 
 /// Publishers wait while this many bytes wait for the next commit.
@@ -285,6 +285,12 @@ impl KeptLog {
         self.advance_clock(now);
         self.pruning
             .warns_of_clock(now.wall, &self.timeline.clock, &self.status.extent)
+    }
+
+    /// The dates that an entry of a peer's log may have, given this station's floor at that peer.
+    pub(in crate::station) fn entry_dates(&mut self, now: Now, floor: WallMs) -> Freshness {
+        self.advance_clock(now);
+        self.timeline.entry_dates(now.wall, floor)
     }
 
     fn set_extent(&mut self, extent: Extent) {

@@ -10,6 +10,8 @@ use crate::{Duration, NodeId, RealmId, Sources, Subscribe, WallMs, topic};
 
 /// How long the effects of an outage can outlast it, through backoffs and timeouts.
 const RECOVERY_MS: u64 = 60_000;
+/// How long a station distrusts its clock after a jump.
+const DISTRUST_MS: u64 = 3_600_000;
 /// A message lists this many faults at most.
 const LISTED_FAULTS: usize = 20;
 
@@ -282,7 +284,7 @@ impl World {
     /// Whether each station of a mesh has surely copied a fact by `date`.
     ///
     /// mesh.md, "Kept realms": a station stores a gap in place of what its peer has removed, and
-    /// of what is out of date by its own clock.
+    /// of what a wrong clock makes it refuse.
     pub(super) fn is_everywhere(&self, known: &Known, date: WallMs) -> bool {
         let from = known.published.map_or(known.fact.date, |at| at.date);
         let to = known.accepted.map_or(date, |at| at.date);
@@ -290,10 +292,17 @@ impl World {
         let to = if was_delayed { date } else { to };
         !self.is_mesh()
             || (!was_delayed || self.still_keeps(known.fact.realm, from, date))
-                && !self
-                    .stations
-                    .iter()
-                    .any(|id| self.was_clock_wrong(*id, from, to))
+                && !(self.stations.iter()).any(|id| self.may_refuse_by_date(*id, from, to))
+    }
+
+    /// history.md, "Wrong clocks": a station allows for a jump of its clock, but only for an hour,
+    /// and not always across an outage.
+    fn may_refuse_by_date(&self, station: NodeId, from: WallMs, to: WallMs) -> bool {
+        let mut jumps = self.jumps(Some(station), to);
+        self.was_clock_wrong(station, from, to)
+            && jumps.next().is_some_and(|(first, ..)| {
+                first.saturating_add(DISTRUST_MS) <= to || self.had_outage(first.min(from), to)
+            })
     }
 
     fn was_clock_wrong(&self, host: NodeId, from: WallMs, to: WallMs) -> bool {

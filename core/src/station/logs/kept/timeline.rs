@@ -57,7 +57,8 @@
 //! The station leaves out what had already expired at the requested time.
 //!
 //! A station copies a peer's log as such a subscriber, so it has a floor at each peer. When that
-//! floor passes the peer's horizon, it raises the horizon.
+//! floor passes the peer's horizon, it raises the horizon. The floor follows the wall clock, so the
+//! station allows for a jump that it does not trust yet when it judges a copy.
 //!
 //! ```text
 //!  requested time          floor               horizon                 now
@@ -72,7 +73,7 @@ use crate::WallMs;
 use crate::base::settled_clock::SettledClock;
 use crate::base::time::Now;
 use crate::store::Extent;
-use crate::wire::SKEW_MS;
+use crate::wire::{Freshness, SKEW_MS};
 
 /// Beyond this many folds, a stored time stays in the future. Entries then expire late.
 const MAX_FOLDS: usize = 64;
@@ -185,6 +186,18 @@ impl Timeline {
             let earlier = self.times.setback.filter(|(last, _)| *last > removed);
             let earliest = earlier.map_or(wall, |(_, earliest)| earliest.min(wall));
             self.times.setback = Some((number, earliest));
+        }
+    }
+
+    /// The dates that an entry of a peer's log may have. The station never asks for a refused
+    /// entry again, so a clock that is not trusted yet must refuse none.
+    pub(super) fn entry_dates(&self, wall: WallMs, floor: WallMs) -> Freshness {
+        let floor = floor.min(wall);
+        match u64::try_from(wall.since(self.clock.time())) {
+            // The floor has followed the wall clock, so it may be ahead by as much.
+            Ok(lead) => Freshness::at(wall).back_to(Some(floor.saturating_sub(lead))),
+            // The trusted time sets no upper limit, because it stands still during a stop.
+            Err(_) => Freshness::at(WallMs::new(u64::MAX)).back_to(Some(floor)),
         }
     }
 
