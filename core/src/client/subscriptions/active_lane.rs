@@ -1,15 +1,18 @@
-//! Wraps a lane (reorder buffer) that is in active use, and converts its output to the items that a
-//! subscriber reads.
+//! Holds the received messages of one publisher on one topic until a subscription can deliver them
+//! in order, and turns them into the messages and loss notices that the application reads.
 //!
-//! A lane orders the facts (verified publications) of one publisher on one topic.
-//! `inbound::lane::Lane` does that for any type of item, and this wrapper adds what depends on a
-//! `Delivery`. It counts the bytes that the lane holds, exposes the next sealed (encrypted) fact
-//! for decryption, and asks `Repeats` whether a reused number is a copy or a conflict. For a sealed
-//! repeat, that answer may have to wait until `poll`.
+//! Such a reorder buffer is called a *lane*, and its verified messages are *facts*. The ordering
+//! itself is in `inbound::lane::Lane`, which never looks inside a message. `ActiveLane` wraps it
+//! and adds the work that depends on the contents.
 //!
-//! A full lane returns `Busy`, and the subscriber reports the loss. A fact that could not be
-//! decrypted leaves as an `Unopened` notice in its place. After each change, `Lanes::store` brings
-//! the shared counts up to date with the fields here.
+//! The wrapper counts the bytes of the waiting facts for the client's memory limit, and exposes the
+//! next encrypted fact so that the subscription can decrypt it. A fact that could not be decrypted
+//! is replaced by an `Unopened` notice. If a sequence number arrives twice, the wrapper has the two
+//! messages compared: a copy is dropped, and a different message is reported as a `Conflict`. For
+//! an encrypted message, that comparison may have to wait until `poll`.
+//!
+//! A full lane refuses a fact as `Busy`, and the caller reports the loss. After each change, the
+//! caller must call `Lanes::store`, which updates the client's totals from the fields here.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -24,27 +27,30 @@ use crate::inbound::lane::{
     Knowledge, Lane, LaneConfig, LaneItem, Offer, OfferResult, OrderSlot, Repeat,
 };
 
-/// The ordering machine of a lane, with its bookkeeping.
+/// A reorder buffer in its full form, with the counts and flags that its subscription keeps for it.
 #[derive(Debug)]
 pub(super) struct ActiveLane {
     pub(super) machine: Lane<Delivery, Vec<Option<OrderSlot<Delivery>>>>,
-    /// The size of the facts in the machine.
+    /// The total size of the facts in `machine`, in bytes.
     pub(super) bytes: usize,
-    /// The value of `bytes` when the budget was last updated.
+    /// The value of `bytes` when `Lanes::store` last updated the client's memory budget.
     pub(super) charged: usize,
-    /// What the lane had ready at that time.
+    /// The result of `ready` at the last `Lanes::store`.
     pub(super) counted_ready: Load,
-    /// The number of facts in the machine that arrived sealed, or before their seal policy.
+    /// The number of facts in `machine` that arrived encrypted, or before the client knew whether
+    /// their topic requires encryption.
     sealed: usize,
     /// Whether the lane is on its subscriber's list of lanes that wait for room in the queue.
     pub(super) blocked: bool,
-    /// Whether the lane waits for a new lookup of its publisher.
+    /// Whether the lane holds its facts back until its publisher's membership is checked again.
     pub(super) is_under_review: bool,
-    /// Whether the lane waited for an earlier number when it was last stored.
+    /// Whether the lane was waiting for a missing message at the last `Lanes::store`.
     pub(super) is_waiting: bool,
-    /// Whether it had anything pending then, or its gap timers were paused.
+    /// Whether the lane had anything pending at the last `Lanes::store`, or had paused its timeouts
+    /// for missing messages.
     pub(super) is_busy: bool,
-    /// Whether the reader gets conflicting publications too.
+    /// Whether the application also gets a different message that reuses a sequence number, and not
+    /// only the `Conflict` notice.
     pub(super) wants_conflicts: bool,
     pub(super) timer: Option<Instant>,
 }
@@ -73,7 +79,10 @@ impl ActiveLane {
         })
     }
 
-    /// `is_open` says that the subscription has passed the fact's number without delivering it.
+    /// Adds a received fact to the lane, and returns whether the lane took it.
+    ///
+    /// `is_open` says that the subscription skipped the fact's number earlier, so the fact is a
+    /// late arrival and not a copy.
     pub(super) fn offer(
         &mut self,
         now: Now,
@@ -130,14 +139,16 @@ impl ActiveLane {
         result
     }
 
-    /// The facts that could leave the lane. Their bytes include those of any facts behind a gap.
+    /// The number and the size of the facts that are ready for delivery. If there are any, the size
+    /// also includes the facts that still wait for a missing one.
     pub(super) fn ready(&self) -> Load {
         let items = self.machine.ready();
         let bytes = if items > 0 { self.bytes } else { 0 };
         Load { items, bytes }
     }
 
-    /// Whether the lane knows which number of this epoch comes next.
+    /// Whether the lane knows which sequence number comes next in this epoch. A publisher begins a
+    /// new epoch at each restart, and 0 stands for a message without one.
     pub(super) fn has_position(&self, epoch: u64) -> bool {
         match epoch {
             0 => self.machine.edges() != [None; 2],
@@ -160,14 +171,15 @@ impl ActiveLane {
         }
     }
 
-    /// Acts as if all timers had expired, which skips every open gap.
+    /// Acts as if all timers had expired, so that the lane stops waiting for every missing message.
     pub(super) fn expire_all(&mut self, now: Now) {
         // No timer of a lane runs for much longer than `order_timeout`, which is at most a minute.
         let later = now.mono.saturating_add(Duration::from_secs(3600));
         self.machine.handle_timeout(Now::new(later, now.wall));
     }
 
-    /// The next item, if it is a fact that still has to be decrypted or checked for its seal.
+    /// The next item, if it is a fact that still has to be decrypted, or checked against its
+    /// topic's rule on unencrypted messages.
     pub(super) fn sealed_front(&mut self) -> Option<&mut Delivery> {
         if self.sealed == 0 {
             return None;
@@ -176,8 +188,8 @@ impl ActiveLane {
         front.awaits_group().then_some(front)
     }
 
-    /// Takes the next item if it is a fact that `must_drop`. A repeat stays, because it may be only
-    /// a copy.
+    /// Takes the next item if it is a fact for which `must_drop` returns true. A fact with a reused
+    /// number stays, because it may be only a copy.
     #[inline]
     pub(super) fn take_front_if(
         &mut self,
@@ -203,8 +215,9 @@ impl ActiveLane {
         Some(next)
     }
 
-    /// Takes the next item. Returns `None` also for a fact that the seal policy has refused, and
-    /// for a repeat that the reader does not get.
+    /// Takes the next item for the application. Also returns `None` if it has discarded that item:
+    /// an unencrypted fact on a topic that requires encryption, or a fact with a reused number that
+    /// the application does not get.
     pub(super) fn poll(
         &mut self,
         now: Now,
@@ -226,7 +239,8 @@ impl ActiveLane {
         Some(stream_item(key, topics, next))
     }
 
-    /// Returns what the reader gets for a repeat whose payload the lane has tried to open.
+    /// Returns what the application gets for a fact with a reused number, after any attempt to
+    /// decrypt it.
     #[cold]
     fn decide_repeat(
         &mut self,

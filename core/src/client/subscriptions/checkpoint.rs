@@ -1,16 +1,18 @@
-//! Decides which offset a subscription may save for each station, so that a later run of the
-//! program resumes there without missing a message (a *fact*).
+//! Decides which offset in each station's (server's) log a subscription may save, so that the
+//! program resumes there after a restart without missing a message (a *fact*).
 //!
-//! A station offset is safe to commit only after the reader has taken everything before it. A
-//! checkpoint pairs the offsets with the end of the queue at a moment when no lane (reorder buffer)
-//! holds a fact. It becomes usable when the reader passes that end. An older checkpoint only costs
-//! a longer replay, because the lane positions filter out duplicates.
+//! The client receives facts before the application reads them, so the latest offset is not safe to
+//! save. A *checkpoint* notes the offsets together with the end of the application's queue, at a
+//! moment when no fact waits in a reorder buffer. It becomes usable when the application has read
+//! up to that end. Saving an older checkpoint only costs a longer replay, because the subscription
+//! also saves sequence numbers, by which it drops the repeats.
 //!
-//! With many publishers, some fact always waits for a verdict on its publisher. Offsets are then
-//! kept back until the facts that were waiting at their time have reached the queue.
+//! With many publishers, some fact is always waiting for a check of its publisher's membership. The
+//! offsets then become a checkpoint later, once the facts that were waiting when they were noted
+//! have reached the queue.
 //!
-//! There is always one usable checkpoint, at first that of the earlier run. At `MAX_CHECKPOINTS`,
-//! every second one is discarded, which loses no fact and needs no notice.
+//! There is always one usable checkpoint, at first the one from which the subscription resumed. At
+//! `MAX_CHECKPOINTS`, every second one is discarded, which loses no fact and needs no notice.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -36,7 +38,8 @@ struct Checkpoint {
 #[derive(Debug)]
 pub(super) struct Checkpoints {
     recent: VecDeque<Checkpoint>,
-    /// Offsets that wait for the deferred facts below this serial number.
+    /// A serial number, and the offsets that become a checkpoint once no fact with a lower serial
+    /// number waits for a membership check.
     pending: Option<(u64, Vec<StationOffset>)>,
 }
 
@@ -70,7 +73,8 @@ impl Checkpoints {
         end.saturating_sub(self.recent.back().map_or(0, |last| last.end)) >= INTERVAL
     }
 
-    /// Like `record`, while the facts with the serial numbers `deferred` may still wait.
+    /// Like `record`, but for a time at which the facts with the serial numbers `deferred` may
+    /// still wait for a membership check. The offsets are kept back until those facts have left.
     pub(super) fn record_behind(
         &mut self,
         deferred: Range<u64>,
@@ -130,7 +134,9 @@ impl Checkpoints {
     }
 }
 
-/// Whether an item concerns numbers that its lane has already passed. A commit cannot exclude it.
+/// Whether the application must read this queued item before it can save its progress. Such an item
+/// concerns sequence numbers that the reorder buffer has already passed, so the saved progress
+/// cannot be moved back before it.
 pub(super) fn must_be_read_first(item: &Item) -> bool {
     match item {
         Item::Fact(fact) => fact.late(),

@@ -1,12 +1,15 @@
-//! Remembers the sequence numbers of verified messages (*facts*) that were refused or dropped while
-//! their publisher and topic had no lane (reorder buffer).
+//! Keeps a subscription from reporting a message as lost in transit when the client itself has
+//! refused or dropped it.
 //!
-//! A later lane must not report these numbers as `Skipped`. They get no lane of their own, because
-//! anyone can create keys, and refused publishers would then use up `ClientLimits::lanes`.
+//! A *lane*, the reorder buffer for one publisher and topic, reports every sequence number that
+//! does not reach it as `Skipped`. This table remembers the numbers of the verified messages
+//! (*facts*) that were discarded while no such lane existed. The client does not create a lane for
+//! them, because anyone can create keys, and refused publishers would then use up
+//! `ClientLimits::lanes`.
 //!
 //! When a later fact of the sequence does reach a lane, the subscriber takes the numbers from here
-//! and tells the lane not to wait for them. Beyond `DISCARDED_SPANS`, the oldest span is forgotten.
-//! That can cause a needless `Skipped`, but never hides a loss.
+//! and tells the lane not to wait for them. The table holds `DISCARDED_SPANS` ranges of numbers,
+//! and then forgets the oldest. That can cause a needless `Skipped`, but never hides a loss.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;

@@ -1,13 +1,16 @@
-//! Chooses the sequences that a subscriber forgets when a table or its saved position is full. A
-//! sequence is what one publisher sends on one topic in one epoch (run).
+//! Chooses which publishers' progress a subscriber forgets when it has no room for all of it, in
+//! memory or in the state that it saves for a restart.
 //!
-//! A forgotten sequence costs its reader a `Resynced` notice, which warns of a possible loss, if it
-//! continues. Superseded epochs therefore go first, then runs that were brief, and then the
-//! quietest. The latest quarter of all sequences goes last, because stations may still send copies
-//! of their messages.
+//! Progress is kept for each *sequence*: the numbered messages of one publisher on one topic, until
+//! that publisher restarts and begins a new *epoch*. If a forgotten sequence continues, the
+//! subscriber cannot tell whether it has missed anything, and warns the application with
+//! `Resynced`.
 //!
-//! Within each class, a publisher with thousands of sequences loses its own first. One that invents
-//! topics therefore does not push the other members out.
+//! The sequences that are least likely to continue therefore go first: those that a later epoch has
+//! replaced, then the short-lived ones, and then those that have been silent longest. The most
+//! recently active quarter goes last, because stations may still send copies of their messages.
+//! Within each class, a publisher with thousands of sequences loses its own first, so one that
+//! invents topics does not push the others out.
 
 use alloc::vec::Vec;
 
@@ -20,7 +23,7 @@ use crate::wire::{DEFAULT_TTL_MS, SKEW_MS};
 /// The time from a publication's date to its expiry, unless it has a time to live of its own.
 pub(super) const LIFETIME_MS: u64 = DEFAULT_TTL_MS as u64 + SKEW_MS;
 
-/// A run is brief if its last publication followed its start within this time.
+/// A sequence is brief if its last publication followed the start of its epoch within this time.
 const BRIEF_MS: u64 = 10 * 60_000;
 
 /// A full table forgets this share of its limit at once, so that it seldom has to rank them all.
@@ -29,20 +32,21 @@ const BATCH: usize = 16;
 /// A publisher with more sequences than this loses them before the others do.
 const MODEST: usize = 4096;
 
-/// What decides how long a sequence is kept.
+/// The properties of a sequence that decide how soon it is forgotten.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Candidate {
     pub(super) epoch: u64,
     pub(super) edge: u64,
     /// When its last publication expires.
     pub(super) until: WallMs,
-    /// Whether an epoch that is no candidate has superseded it.
+    /// Whether a later epoch has replaced this one, although that epoch is not among the
+    /// candidates.
     pub(super) is_superseded: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Worth {
-    /// It has been silent since a later epoch of its lane began.
+    /// The sequence has been silent since its publisher began a later epoch on the same topic.
     Superseded,
     Brief,
     Lasting,

@@ -1,16 +1,19 @@
-//! A short pause of the input, in which a reader can empty a queue that would otherwise overflow.
+//! Pauses a subscription's input briefly during a burst, so that the application can empty its
+//! queue before that overflows and loses messages.
 //!
-//! Batch-signed facts (messages) can fill a queue within one time slice of the scheduler. A reader
-//! that does not empty its queue in time gets no further pause until it has done so.
+//! Messages that share one signature (a batch) are so cheap to verify that they can fill a queue
+//! before the scheduler lets the application run. The pause serves the subscriptions that flow
+//! control does not protect from this.
 //!
-//! The pause serves streams that credit (flow control) does not protect. While it is `Running`, the
-//! client stops reading the links that feed the subscription. If its timer fires first, it becomes
-//! `Used` and the queue's `OnFull` policy applies, so a stuck reader cannot block the other
-//! subscriptions. The stream makes it `Available` again whenever the reader empties the queue.
+//! While the pause is `Running`, the client stops reading the connections that feed the
+//! subscription. If its timer fires before the queue is empty, it becomes `Used` and the queue's
+//! `OnFull` policy applies, so a stuck application cannot block the other subscriptions. It becomes
+//! `Available` again only when the application empties the queue.
 //!
-//! The end of a wait for a membership lookup (a *hold*) can release more facts in one call than the
-//! queue takes, so that even the quickest reader would lose some. The queue is then `Extended` into
-//! its reserve for the same time. The input pauses only if that is not enough.
+//! Messages that have waited for a membership lookup are released in one call, and may be more than
+//! the queue takes, so that even the quickest application would lose some. The queue is then
+//! `Extended` into its reserve for the length of a pause. The input pauses only if that is not
+//! enough.
 
 use super::shared::{Context, Timer};
 use crate::SubscriptionId;
@@ -21,8 +24,8 @@ use crate::inbound::queue::HeapQueue;
 /// The pause begins at this many items, or when the queue is half full.
 const MAX_ITEMS: usize = 500;
 
-/// A reader can slow its links to one item in this time, which is about the pace of single
-/// signatures.
+/// The pause lasts this long for each queued item at which it begins. An application can therefore
+/// slow its connections to about the pace of individually signed messages.
 const TIME_PER_ITEM: Duration = Duration::from_micros(200);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,8 +54,8 @@ impl Grace {
         }
     }
 
-    /// Extends a queue that held facts are filling up. A queue of fewer than `MAX_ITEMS` keeps its
-    /// exact capacity.
+    /// Extends a queue that is filling up with the messages that a membership lookup has released.
+    /// A queue of fewer than `MAX_ITEMS` keeps its exact capacity.
     pub(super) fn extend(&mut self, cx: &mut Context<'_>, id: SubscriptionId, queued: usize) {
         if *self == Self::Available && queued >= MAX_ITEMS {
             let until = cx.now.mono.saturating_add(TIME_PER_ITEM * MAX_ITEMS as u32);

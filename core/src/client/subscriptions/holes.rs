@@ -1,12 +1,14 @@
-//! Remembers the sequence numbers that a subscription to stored history has skipped, so that it
-//! still delivers their messages (*facts*) if they arrive late.
+//! Remembers which messages (*facts*) a subscription to stored history has reported as missing, so
+//! that it still delivers them if they arrive late, instead of dropping them as copies.
 //!
-//! The backlog of another station can bring those facts much later, also in a later run. A lane
-//! (reorder buffer) has room for only 16 ranges, so this table has all of them. At its limit, old
-//! holes merge: a fact between them can then arrive twice, but no hole closes without its fact.
+//! The backlog of another station (server) can bring such a fact much later, even after the program
+//! has restarted. The reorder buffer of a publisher and topic remembers only 16 ranges of missing
+//! sequence numbers, so this table keeps them too. Each range is a *hole*: a `Skipped` notice adds
+//! it, and the late facts fill it. The subscriber looks up each incoming fact here.
 //!
-//! A `Skipped` notice opens a *hole*, and the late fact closes it. The subscriber looks each fact
-//! up here, so that the lane delivers one that fills a hole instead of taking it for a copy.
+//! At `MAX_HOLES`, old holes merge. A fact between them can then arrive twice, but no missing one
+//! is taken for a copy. Beyond `MAX_SEQUENCES`, the oldest sequences keep only the ranges that
+//! their reorder buffers hold.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

@@ -1,10 +1,15 @@
-//! Encodes and restores the part of a subscription's saved *position* that says how far it has read
-//! each publisher's sequence, so that the next run can drop what a replay repeats.
+//! Saves and restores the sequence number up to which a subscription has read each publisher and
+//! topic. After the program restarts, the subscription uses these numbers to drop the messages that
+//! a station replays but the application has already had.
 //!
-//! A subscription without `Marks` takes its position from its lanes (reorder buffers), which are
-//! ahead of the reader. `LanePositions` is a snapshot of them for one commit. The caller moves it
-//! back before each message that is unread or was lost for a transient reason, and cuts it to the
-//! size limit. `Marks`, which follow the reader itself, use only the free functions of this file.
+//! They are part of the subscription's saved state, its *position*. Some subscriptions take them
+//! from their reorder buffers (*lanes*), and `LanePositions` is a snapshot of those for one save.
+//! The lanes are ahead of the application, so the caller moves the snapshot back before each
+//! message that is unread or was lost for a temporary reason. It also cuts the snapshot to the size
+//! limit.
+//!
+//! The other subscriptions record each message as the application takes it, in `marks.rs`. They use
+//! only the free functions of this file.
 
 use alloc::vec::Vec;
 
@@ -18,8 +23,9 @@ use crate::wire::{
     LanePosition, LaneView, Positions, PositionsLayout, StationPosition, encode_positions,
 };
 
-/// A position with more sequences also says when each was last seen, so that the next run evicts
-/// the right ones. Smaller ones omit that, and earlier releases can read them.
+/// A position with more sequences than this also says when each was last seen, so that the
+/// restarted program evicts the right ones. Smaller ones omit that, and earlier releases can read
+/// them.
 const MAX_UNDATED: usize = 4096;
 
 /// The sequences of a saved position, each with the time at which its last publication expires.
@@ -42,7 +48,8 @@ pub(super) fn saved_sequences(
     })
 }
 
-/// Whether the publisher has stated this epoch. A guessed one means nothing to the next run.
+/// Whether the publisher itself has stated this epoch, the number that tells its restarts apart.
+/// One that the subscriber has guessed means nothing after the subscriber restarts.
 pub(super) fn is_stated(epoch: u64) -> bool {
     epoch != 0 && !EpochGuess::made_up(epoch)
 }
@@ -72,7 +79,7 @@ pub(super) fn encode<'a>(
 pub(super) struct Progress<'a> {
     pub(super) sequence: Sequence<'a>,
     pub(super) seq: u64,
-    /// The numbers up to `seq` that the next run still delivers.
+    /// The ranges of numbers up to `seq` that the subscription still delivers after a restart.
     pub(super) open: Vec<(u64, u64)>,
     /// When its last publication expires.
     pub(super) until: WallMs,
@@ -94,7 +101,7 @@ impl<'a> LanePositions<'a> {
         Self { lanes, evicted }
     }
 
-    /// Leaves out all sequences, so that the next run repeats everything since the station offsets.
+    /// Leaves out all sequences, so that a restart repeats everything since the station offsets.
     pub(super) fn clear(&mut self) {
         self.lanes.clear();
     }

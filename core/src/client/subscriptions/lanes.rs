@@ -1,18 +1,21 @@
-//! Holds the lanes of one subscription, and shrinks the idle ones so that many publishers fit in
-//! memory. A *lane* reorders the messages (*facts*) of one publisher on one topic.
+//! Holds the reorder buffers of one subscription, and shrinks the idle ones so that many publishers
+//! fit in memory. Each buffer, called a *lane*, orders the messages (*facts*) of one publisher on
+//! one topic.
 //!
-//! A lane is *active* while it holds facts or tracks a gap, and *compact* otherwise. After ten
-//! silent minutes it *rests*: its progress in each epoch (publisher's run) moves to the table
-//! [`Resting`], from which its next fact brings it back.
+//! A lane has three forms. It is *active* while it holds facts or tracks missing ones, and becomes
+//! *compact* when it needs little more than its next sequence number. After ten silent minutes it
+//! *rests*: only its progress remains, in the table [`Resting`], until its next fact brings it
+//! back. Every form keeps that progress, so the subscription detects a lost message after any
+//! silence. If `Resting` has had to forget it, the lane warns of a possible loss with `Resynced`.
 //!
-//! History brings the publishers of days within seconds. The lanes of such a subscription therefore
-//! also rest when their limit is reached, oldest first. Among many active lanes, one that has
-//! nothing pending but cannot become compact rests at once.
+//! A lane can also rest early. A replay of history brings the publishers of several days within
+//! seconds, so at `ClientLimits::lanes` a quiet lane makes way for a new one. Other subscriptions
+//! may do the same, as that setting describes. When many lanes are active, one that has nothing
+//! pending but cannot become compact rests at once.
 //!
-//! A lane keeps its place in each sequence through all three forms, so a missing number shows after
-//! any silence. If `Resting` has had to forget the sequence, the lane reports `Resynced`. At
-//! `ClientLimits::lanes`, `open` fails and the subscriber drops the fact as `LanesFull`. The caller
-//! must follow each change of a lane with `store`, which updates the shared counts and its timer.
+//! If there is still no room for a new lane, `open` fails and the subscriber drops the fact as
+//! `LanesFull`. The caller must follow each change of a lane with `store`, which updates the shared
+//! counts and the lane's timer.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -34,7 +37,7 @@ use crate::inbound::lane::{Busy, CompactLane, LaneConfig, Mode, Offer, Past, Res
 use crate::wire::MAX_UNREPORTED;
 use crate::{NodeId, SubscriptionId};
 
-/// The number of lanes among which the oldest one gives way.
+/// The number of lanes that `retire_oldest` compares to find a quiet one.
 const CANDIDATES: usize = 16;
 
 #[derive(Debug)]
@@ -255,8 +258,9 @@ impl Lanes {
         LanePositions::new(all, shared.resting.evicted(self.subscription))
     }
 
-    /// The numbers of an epoch that the next run still delivers. History leaves its holes open,
-    /// because a peer's backlog can fill them after a restart.
+    /// The sequence numbers that the subscription has passed but still delivers after the program
+    /// restarts. For a subscription to history they include the skipped ones, because another
+    /// station's backlog can still bring them.
     fn open_numbers(&self, known: &RestingEpoch, holes: Option<&Ranges>) -> Vec<(u64, u64)> {
         let room = match self.reads_history() {
             true => MAX_UNREPORTED - known.unreported().len(),
@@ -336,7 +340,8 @@ impl Lanes {
         Some(self.live.insert(*key, LaneState::Active(lane)))
     }
 
-    /// Creates a lane with its leading epoch, if it has rested. `follow` brings the others back.
+    /// Creates a lane. If it was resting, this restores its leading epoch, which is normally the
+    /// publisher's latest. `follow` brings the others back.
     fn wake(&self, cx: &mut Context<'_>, fact: &Fact) -> Box<ActiveLane> {
         let (owner, Offer { epoch, seq, .. }) = (self.owner(&fact.key), fact.offer);
         let Shared {

@@ -1,15 +1,19 @@
-//! Records how far a reader has come in each sequence (one publisher's numbered messages on a
-//! topic), so that a later run resumes exactly after the last committed item.
+//! Records which messages the application has taken from a subscription, so that after a restart it
+//! resumes exactly after the last one that it committed (declared finished).
 //!
-//! The lanes (reorder buffers) run ahead of the reader. These marks follow the items that the
-//! reader takes, so they are exact after every item. A commit only starts a new generation: each
-//! mark keeps its committed value when it first changes after that.
+//! The subscription's reorder buffers cannot tell that, because they are ahead of the application.
+//! There is one *mark* for each sequence, which is one publisher's numbered messages on a topic. A
+//! mark has the highest number reached, its *edge*, and the *holes* below it, which are still
+//! delivered after a restart.
 //!
-//! A commit therefore takes constant time, and `encode` can produce the committed position later. A
-//! mark is an *edge*, the highest number reached, and the *holes* below it, which a later run still
-//! delivers. Beyond the limit on sequences, some are evicted. The position records the range of
-//! their epochs (publishers' runs), so that a later run reports `Resynced` if one continues. Beyond
-//! the limit on holes, neighbours merge, which can repeat a message but not lose one.
+//! A commit takes constant time, because it only increments a generation counter. Each mark sets
+//! its committed value aside when it first changes after that, so `encode` can produce the
+//! committed state later.
+//!
+//! Beyond the limit on sequences, some are forgotten. The saved state records the range of their
+//! epochs, the numbers that tell a publisher's restarts apart. If one of them continues after the
+//! subscription has resumed, the application gets `Resynced`, which warns of a possible loss.
+//! Beyond the limit on holes, neighbours merge, which can repeat a message but not lose one.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -37,12 +41,12 @@ const HOLES_PER_SEQUENCE: usize = 2;
 #[derive(Clone, Debug, Default)]
 struct Mark {
     edge: u64,
-    /// The numbers up to `edge` that a later run still delivers.
+    /// The numbers up to `edge` that the subscription still delivers after a restart.
     holes: Ranges,
 }
 
 impl Mark {
-    /// Moves the edge to `seq`. The numbers on the way stay open.
+    /// Moves the edge to `seq`. The numbers on the way, including `seq`, become a hole.
     fn reach(&mut self, seq: u64) {
         if seq > self.edge {
             self.holes.insert(self.edge + 1, seq);
@@ -68,7 +72,8 @@ struct Sequence {
     /// The value of `read` at the last commit, while `generation` is the current one.
     committed: Mark,
     generation: u64,
-    /// Numbers without an item, which `read` passes once the reader has taken the earlier ones.
+    /// The numbers for which the application gets no item. `read` moves past them once the
+    /// application has taken the earlier ones.
     passed: Option<Box<Ranges>>,
     /// When its last fact expires.
     until: WallMs,
@@ -112,7 +117,7 @@ type Key<'a> = (NodeId, &'a [u8], u64);
 
 #[derive(Debug, Default)]
 pub(super) struct Marks {
-    /// The sequences in the order of a position.
+    /// The sequences, sorted as in the saved state.
     sequences: SortedList<Sequence>,
     len: usize,
     limit: usize,

@@ -1,14 +1,19 @@
-//! Keeps a compact record of the progress of each sequence that no lane (reorder buffer) tracks at
-//! present. A sequence is what one publisher sends on one topic in one epoch (run).
+//! Remembers how far each subscription has got in the messages of publishers that have gone quiet.
+//! When such a publisher sends again, the subscription can then still detect a lost or repeated
+//! message, without keeping a whole reorder buffer (a *lane*) for it in the meantime.
 //!
-//! These *resting* sequences are those of silent publishers, those that have made way for another
-//! epoch of their lane, and those from the saved position of an earlier run. A sequence stays until
-//! it continues or the table is full, so a missing number shows after any silence. All
-//! subscriptions share the table, so that one with many brief runs cannot crowd out the others.
+//! A publisher numbers its messages on each topic, and starts again under a new *epoch* when it
+//! restarts. The table has one small entry for each such sequence that no lane tracks: its
+//! publisher is silent, its lane needed the room for another epoch, or it comes from the progress
+//! that the subscription saved before this program started. An entry returns to a lane with its
+//! next message.
 //!
-//! Beyond `ClientLimits::resting_lanes`, `eviction` chooses the sequences to forget. The table
-//! keeps only the range of their epochs for each subscription, and a lane reports `Resynced` when a
-//! message may continue one of them. The sequences of a position do not count against the limit.
+//! All subscriptions share the limit `ClientLimits::resting_lanes`, beyond which `eviction` chooses
+//! the entries to forget. It takes short-lived sequences before lasting ones, so a subscription
+//! that sees many short-lived publishers does not crowd out the others. Only the range of the
+//! forgotten epochs is kept for each subscription. If a message may continue one of them, the
+//! application gets a `Resynced` notice, which warns of a possible loss. Entries that belong to
+//! saved progress do not count against the limit, and are never evicted.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -30,9 +35,11 @@ type Key = (Owner, u64);
 #[derive(Debug)]
 struct Entry {
     epoch: RestingEpoch,
-    /// The entry is part of the position of a subscription that has ended. It is never evicted.
+    /// Whether the entry belongs to a subscription that has ended but can still save its progress.
+    /// Such an entry is never evicted.
     is_saved: bool,
-    /// A greater epoch has superseded it, and has since returned to its lane.
+    /// Whether the publisher has moved on to a later epoch, which has since left this table for its
+    /// lane.
     is_superseded: bool,
 }
 
@@ -52,7 +59,8 @@ pub(super) struct Resting {
     len: usize,
     limit: usize,
     evicted: BTreeMap<SubscriptionId, Evicted>,
-    /// A position has its own limit, so these are never evicted. None is also in `entries`.
+    /// The sequences that each subscription has restored from its saved progress. That has its own
+    /// limit, so these are never evicted. None of them is also in `entries`.
     restored: BTreeMap<SubscriptionId, Restored>,
 }
 
@@ -71,7 +79,7 @@ impl Resting {
         self.len
     }
 
-    /// The number of entries that belong to positions.
+    /// The number of entries that belong to saved progress, and so do not count against the limit.
     pub(super) fn saved(&self) -> usize {
         let restored: usize = self.restored.values().map(Restored::len).sum();
         self.entries.len() - self.len + restored
@@ -88,7 +96,8 @@ impl Resting {
         }
     }
 
-    /// For each epoch of a lane, whether it was the leading one, and its number.
+    /// Returns `(was_leading, epoch)` for each stored epoch of a lane. The greatest pair names the
+    /// epoch that the lane restores first.
     pub(super) fn ranks(&self, lane: Owner) -> impl Iterator<Item = (bool, u64)> {
         let entries = self.entries.range(span(lane, lane));
         let ranks = entries.map(|((_, epoch), entry)| (entry.epoch.was_leading, *epoch));
@@ -112,12 +121,14 @@ impl Resting {
         entries.chain(self.restored.get(&id).into_iter().flat_map(Restored::iter))
     }
 
-    /// The epochs that a subscription has forgotten, in this run or an earlier one.
+    /// The range of the epochs that a subscription has forgotten, including those that it forgot
+    /// before it saved the progress from which it resumed.
     pub(super) fn evicted(&self, id: SubscriptionId) -> Evicted {
         self.evicted.get(&id).copied().unwrap_or_default()
     }
 
-    /// Takes over the sequences of an earlier run, each with a reference to its topic.
+    /// Adds the sequences from a subscription's saved progress. Each must already hold a reference
+    /// to its topic in `Topics`, which this table releases when it removes the sequence.
     pub(super) fn restore(&mut self, id: SubscriptionId, sequences: Restored, evicted: Evicted) {
         self.restored.insert(id, sequences);
         self.evicted.insert(id, evicted);
@@ -162,8 +173,9 @@ impl Resting {
         Some(removed)
     }
 
-    /// Marks the epochs of a lane that `leading` has superseded. `leading` has returned to its
-    /// lane, so an eviction can no longer find that out by comparing the entries.
+    /// Marks the epochs of a lane that have been silent since the later epoch `leading` began, so
+    /// that they are evicted first. `leading` has left this table for its lane, so an eviction can
+    /// no longer find that out by comparing the entries.
     pub(super) fn mark_superseded(&mut self, lane: Owner, leading: u64) {
         let mark = |(_, epoch): &Key, entry: &mut Entry| {
             entry.is_superseded |= entry.candidate(*epoch).ends_before(leading);
