@@ -1,15 +1,17 @@
-//! Lets a subscription resume at any station of a *backbone*, which is a log that several stations
-//! (servers) share, so that a failover causes no gap.
+//! Lets a subscription fail over without losing messages between stations (servers) that share one
+//! log, which is called a *backbone*.
 //!
-//! Those stations have one mesh (cluster) id and the same offsets. A *carrier* is a link whose
-//! station has accepted the subscription. A new link continues another carrier's position, and an
-//! ended carrier matters only while it has a gap.
+//! Those stations have one mesh (cluster) id and the same offsets, so a new connection can resume
+//! at the offset that the subscription had reached at another station. A `Carrier` records that
+//! offset for each station. Once its connection has ended, it is kept only while messages after its
+//! offset may be missing.
 
 use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent};
 use crate::base::time::Now;
 
 impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
-    /// The carrier that a new link continues: the earliest with a gap, or else the furthest.
+    /// Returns the carrier at whose offset a new link resumes. That is the earliest one after which
+    /// messages may be missing, or else the one that has read furthest.
     pub(crate) fn predecessor(&self, mesh: &[u8; 32]) -> Option<Carrier<L>> {
         let carriers = || self.carriers().filter(|carrier| carrier.mesh == *mesh);
         let offset = |carrier: &&Carrier<L>| carrier.position.offset;

@@ -1,12 +1,14 @@
-//! The read position and replay state of one subscription at one station.
+//! Records how far one subscription has read at one station (server), so that it can resume there
+//! after a lost connection and work out which messages it may have missed.
 //!
-//! `Continuity` keeps one `Carrier` for each station, and compares them to decide what an outage
-//! has cost. A carrier is *live* while it has a link. Afterwards it remains as the position from
-//! which to resume. Its *level* is the time up to which it has received everything. The level
+//! `Continuity` keeps one such record, a `Carrier`, for each station, and compares them after an
+//! outage. A carrier is *live* while it has a connection, and remains afterwards. It has a position
+//! in the station's log, and a *level*: the time up to which it has received everything. The level
 //! stands still during a replay, so if the replay breaks off, the rest still counts as missing.
 //!
-//! A station continues a position only with the same `Position::run` and an offset that is not
-//! lower. Otherwise a new carrier begins, and `Continuity` decides whether the readers get a gap.
+//! A resume counts only if the station answers with the same log, which `Position::run` identifies,
+//! and with an offset that is not lower. Otherwise a new carrier begins, and `Continuity` decides
+//! whether to report a possible loss as a `Gap`.
 
 use crate::NodeId;
 use crate::base::time::{Instant, Now};
@@ -36,7 +38,7 @@ impl Resume {
     }
 }
 
-/// A station's acceptance.
+/// A station's confirmation that it has accepted a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Accepted<L> {
     /// The link that now carries the subscription.
@@ -99,7 +101,8 @@ pub struct Carrier<L> {
     /// The time from which another carrier must cover for this one.
     pub(super) uncovered_from: Instant,
     pub(super) ended: Instant,
-    /// No other carrier covered this one's end.
+    /// Whether messages may be missing, because no other carrier was delivering them when this one
+    /// ended.
     pub(super) has_gap: bool,
     /// A gap up to the level has been reported.
     pub(super) gap_reported: bool,

@@ -1,16 +1,18 @@
-//! Lets a subscription fail over without a gap to a station that keeps its realm (stores the topics
-//! on disk), and can therefore replay from a time instead of a position.
+//! Lets a subscription fail over, without losing messages, to a station (server) that it has not
+//! read from before. The station must store the topics on disk, so that it can replay from a time
+//! instead of an offset in its log.
 //!
-//! A subscription can move to such a station without having a position there. It asks for
-//! everything since its *level*, the time up to which it has received all publications of that
-//! station's mesh (cluster). `Continuity` treats the acceptance as a successful resume, and so
-//! reports no gap for that mesh unless the station then skips publications.
+//! The subscription asks for everything since its *level*, the time up to which it has received all
+//! publications of that station's mesh (cluster). `Continuity` treats the acceptance as a
+//! successful resume, and so reports no gap for that mesh unless the station then skips
+//! publications.
 
 use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent, Resume};
 use crate::base::time::{Instant, Now, WallMs};
 
 impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
-    /// The latest level of a mesh, or without one that of any mesh.
+    /// Returns the latest level among the stations of `mesh`, or among all stations if it is
+    /// `None`.
     pub(crate) fn latest_level(&self, now: Now, mesh: Option<&[u8; 32]>) -> Option<WallMs> {
         let carriers = self.carriers();
         let selected = carriers.filter(|carrier| mesh.is_none_or(|mesh| carrier.mesh == *mesh));

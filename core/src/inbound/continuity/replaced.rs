@@ -1,11 +1,11 @@
-//! Decides whether a new mesh (cluster of stations) replaces those that a subscription knew, so
-//! that the subscription does not wait for one that cannot return.
+//! Keeps a subscription from waiting for a cluster of stations (a *mesh*) that is gone for good, so
+//! that the application learns of a possible loss without delay.
 //!
-//! A mesh cannot return once other meshes answer at all addresses. A station without a stored key
-//! is another mesh after each restart.
-//!
-//! `Continuity` normally waits for a lost mesh before it reports a gap. For a replaced mesh it
-//! reports the gap at once, and forgets the positions.
+//! After an outage, `Continuity` normally waits for the lost mesh to return and replay what was
+//! missed, before it reports a `Gap`. But a mesh cannot return once other meshes answer at all of
+//! the client's addresses. That happens, for example, when a station without a stored key restarts,
+//! because it comes back as another mesh. `Continuity` then reports the gap at once, and forgets
+//! the offsets that it had for the old mesh.
 
 use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent, earliest};
 use crate::base::time::Now;

@@ -1,11 +1,14 @@
-//! The 40-byte form of a lane (reorder buffer), which saves memory while the lane has one epoch
-//! (publisher's run), no gaps and nothing pending.
+//! Shrinks a reorder buffer to 40 bytes while its messages arrive in order, so that a subscriber
+//! can follow many publishers in little memory.
 //!
-//! A lane orders the facts (messages) of one publisher on one topic, and among many publishers
-//! nearly all lanes only wait for their next number. `after_next` handles that fact without the
-//! full `Lane`, and gives the same state as the full lane would. For any other input, the caller
-//! calls `expand` first. Compacting loses only the counters: a lane whose state does not fit stays
-//! in its full form.
+//! A subscriber has one such buffer, a *lane*, for each publisher and topic, and nearly all of them
+//! only wait for their next sequence number. A lane can be compact only if it has no gaps and
+//! nothing pending, and tracks only one *epoch*, the time from one start of its publisher to the
+//! next.
+//!
+//! `after_next` handles the next message (*fact*) without the full `Lane`, and gives the same state
+//! as the full lane would. For any other input, the caller calls `expand` first. Compacting loses
+//! only the statistics: a lane whose state does not fit stays in its full form.
 
 use core::num::NonZeroU64;
 
@@ -36,7 +39,8 @@ pub(crate) struct CompactLane {
     until: u64,
     /// How many numbers up to the edge are known to be delivered.
     known: u32,
-    /// The distance from an earlier run's edge to this edge, plus 1. Zero without an earlier run.
+    /// How far `edge` has advanced since the subscription resumed from saved progress, plus 1. Zero
+    /// if it did not resume.
     delivered_before: u32,
 }
 

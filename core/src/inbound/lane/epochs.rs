@@ -1,14 +1,14 @@
-//! Decides which of a publisher's epochs a lane (reorder buffer) tracks, so that it can order the
-//! facts (messages) from before and after a restart in bounded memory.
+//! Lets a reorder buffer (a *lane*) handle the restarts of its publisher in bounded memory. Each
+//! restart begins a new *epoch*, whose messages (*facts*) are numbered from 1 again and can
+//! overtake those of the old one. This file decides which epochs the lane keeps track of.
 //!
-//! On its own, a lane orders two epochs and keeps a summary of a third. Of older epochs it
-//! remembers only the greatest.
+//! On its own, a lane orders two epochs and keeps a summary of a third. Of the epochs that it has
+//! forgotten, it remembers only the greatest, which is the one that began last.
 //!
-//! An epoch labels one run of the publisher. A further epoch takes the place of a tracked one,
-//! which first releases its facts and reports its gaps as `Skipped`. The reader then gets
-//! `Restarted`, or `Resynced` if the lane may have known the epoch and forgotten it. Facts of any
-//! epoch but the greatest are marked late. Without room for the notices, `track` changes nothing
-//! and the caller must poll.
+//! A further epoch takes the place of a tracked one, which first releases its facts and reports its
+//! missing ones as `Skipped`. The application then gets `Restarted`, or `Resynced` if the lane may
+//! have known the epoch and forgotten it. Facts of any epoch but the greatest are marked late.
+//! Without room for the notices, `track` changes nothing and the caller must poll.
 
 use super::{
     EpochGuess, History, Lane, LaneNotice, Mode, NOTICES_PER_CALL, OrderSlot, RangeSet,
@@ -38,7 +38,9 @@ impl Beginning {
     }
 }
 
-/// Whether a stream that is complete from `since` on is owed an epoch from number 1.
+/// Whether a subscription that is complete from `since` on should get all messages of this epoch,
+/// starting with number 1. That is so if the epoch began after `since`, by more than the allowed
+/// clock skew.
 ///
 /// An epoch can be ahead of its publisher's clock, so the date of a fact also bounds its start.
 pub fn is_owed_from_one(epoch: u64, published_at: Option<WallMs>, since: WallMs) -> bool {

@@ -1,14 +1,15 @@
-//! The 64-byte record that replaces a lane (reorder buffer) whose publisher is silent, to save
-//! memory.
+//! Replaces the reorder buffer (*lane*) of a silent publisher with a 64-byte record, to save
+//! memory. When the publisher sends again, the record still lets the subscriber detect a lost
+//! message.
 //!
-//! The record holds two edges, one missing range, and one unreported range from 1 per edge. A lane
-//! with more state stays active until all its publications have expired. A `Client` keeps a
-//! `RestingEpoch` for each epoch (publisher's run) instead, which loses nothing.
+//! `rest` makes the record, and `wake` restores the lane from it. The record covers two *epochs*,
+//! each of which lasts from one start of the publisher to the next. For each, it has the *edge*,
+//! the sequence number up to which the lane waits for nothing more, and one range of *unreported*
+//! numbers, from 1 to where the lane joined. It also has one range of missing numbers.
 //!
-//! `rest` makes the record and `wake` restores the lane from it, so that a missing number still
-//! shows after the silence. An *edge* is the number up to which an epoch is decided, and the
-//! *unreported* numbers are those from before the lane joined. If the record could not hold the
-//! lane's state, the woken lane reports `Resynced`.
+//! A lane that does not fit the record stays active until all its publications have expired. When
+//! it later wakes, it reports `Resynced`, which warns of a possible loss. A `Client` does not use
+//! this record: it keeps a `RestingEpoch` for each epoch, which loses nothing.
 
 use super::{EpochGuess, EpochSummary, History, Lane, LatestFilter, Mode, OrderSlot, Unreported};
 use crate::base::time::{Duration, Instant, Now, WallMs};
@@ -17,7 +18,8 @@ use crate::collections::RangeSet;
 /// A lane with nothing pending may become idle after this much silence.
 pub const REST_AFTER: Duration = Duration::from_secs(10 * 60);
 
-/// Flag bits of [`IdleLane::until`], one per epoch: an earlier run delivered up to its edge.
+/// Flag bits of [`IdleLane::until`], one per epoch. A set bit says that the subscription has
+/// resumed this epoch from saved progress.
 const RESUMED: [u64; 2] = [1, 2];
 const FLAGS: u32 = 2;
 

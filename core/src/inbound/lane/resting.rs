@@ -1,13 +1,16 @@
-//! Moves the state of an epoch (one run of a publisher) out of a lane (reorder buffer) and back in,
-//! so that the lane's owner can remember any number of epochs in little memory.
+//! Lets a subscriber follow a publisher through any number of restarts in little memory, without
+//! losing track of which messages (*facts*) it has delivered.
 //!
-//! The owner calls [`Lane::follow`] before it offers a fact (message) of an epoch that the lane
-//! does not track. The lane hands back an epoch that has nothing to wait for. It grows only while
-//! all of its epochs hold facts, so it never skips a gap to make room below its limit.
+//! Each restart begins a new *epoch* with its own sequence numbers, and the publisher's reorder
+//! buffer (*lane*) orders only a few epochs at a time. This file moves an epoch out of the lane
+//! into a small `RestingEpoch`, which the lane's owner stores, and later back in. The epoch then
+//! continues without a notice. If the owner may have evicted it, the lane warns of a possible loss
+//! with `Resynced`.
 //!
-//! A `RestingEpoch` keeps which numbers were delivered, so the epoch later continues without a
-//! notice. If the owner may have evicted it, the lane reports `Resynced`. If the lane has no room
-//! for another epoch or its notices, `follow` fails with `Busy`.
+//! The owner calls [`Lane::follow`] before it offers a fact of an epoch that the lane does not
+//! track. To make room, the lane hands back an epoch that has nothing to wait for. If there is none
+//! to spare, it grows instead, so below its limit it never gives up on a missing fact to make room.
+//! If the lane has no room for another epoch or its notices, `follow` fails with `Busy`.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -19,10 +22,10 @@ use super::{
 };
 use crate::base::time::{Now, WallMs};
 
-/// The complete history of one epoch, in little memory.
+/// Records in little memory which sequence numbers of one epoch were delivered.
 #[derive(Clone, Debug)]
 pub(crate) struct RestingEpoch {
-    /// Every number up to this one has been decided.
+    /// The lane waits for no sequence number up to this one.
     pub(crate) edge: u64,
     /// When the last of its publications expires.
     pub(crate) until: WallMs,
@@ -33,7 +36,7 @@ pub(crate) struct RestingEpoch {
     /// The unreported ranges, followed by the missing ones.
     ranges: Box<[(u64, u64)]>,
     unreported: u8,
-    /// The floors of those two sets.
+    /// For each of those two sets, the number below which it has forgotten its ranges.
     floors: [u64; 2],
     lost: bool,
 }
@@ -94,7 +97,8 @@ impl RestingEpoch {
 /// What the owner of a lane knows about an epoch that the lane does not track.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Past<'a> {
-    /// The subscription has not seen the epoch. With `at_one`, it is owed every number.
+    /// The subscription has not seen the epoch. With `at_one`, it expects all of the epoch's facts,
+    /// starting with number 1.
     New {
         at_one: bool,
     },
@@ -185,7 +189,7 @@ impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
         }
     }
 
-    /// Every epoch that has an edge.
+    /// Returns a record for each epoch in which the lane knows which number comes next.
     pub(crate) fn resting_epochs(&self) -> Vec<(u64, RestingEpoch)> {
         let mut all = Vec::new();
         if self.config.mode == Mode::LatestOnly {
