@@ -1,14 +1,15 @@
-//! The unanswered publications of one link, and the deadline for the oldest.
+//! Tracks the publications that one station (server) has yet to answer, so that the client can
+//! match each answer to its publication, and detect a station that stays connected but no longer
+//! answers.
 //!
-//! The window maps a station's answers to tickets (the publications' handles), and detects a
-//! station that keeps its link alive but does not answer publications. A station handles
-//! publications in order, so each is timed from when it becomes the oldest, and a long backlog
-//! alone causes no timeout.
+//! A station handles publications in order, so each is timed from when it becomes the oldest, and a
+//! long backlog alone causes no timeout. After `OVERDUE_AFTER`, the client prefers other links
+//! (connections). After the link's timeout, the client must end the link, unless it is slow but
+//! advancing, or the station may be waiting for a subscriber.
 //!
-//! After `OVERDUE_AFTER`, the client prefers other links. After the link's timeout, it must end,
-//! unless it is slow but advancing, or the station may be waiting for a subscriber. The rate
-//! of answers also sizes the next *run*, which is a frame with several publications. `Publishing`
-//! limits the number of entries.
+//! The rate of answers also decides how many bytes of publications the client packs into one frame,
+//! which is called a *run*. The window has no size limit of its own, because `Publishing` limits
+//! the number of entries.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -23,10 +24,11 @@ const OVERDUE_AFTER: Duration = Duration::from_secs(10);
 /// The number of unanswered publications at which a backlog begins. It ends when there are none.
 const BACKLOG: usize = 4;
 
-/// The bytes of publications that a run may have on a link of unknown speed.
+/// The bytes of publications that one frame may pack on a link of unknown speed.
 const SHORT_RUN: usize = 8 * 1024;
 
-/// The latest answers that arrived together, and how long the first of them had been the oldest.
+/// A measure of the link's speed: the number of answers that last arrived together, and how long
+/// the client had waited for the first of them.
 #[derive(Debug, Default)]
 struct Pace {
     answers: u32,

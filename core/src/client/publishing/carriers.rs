@@ -1,14 +1,15 @@
-//! Chooses the stations (servers) to which a client that resends unanswered publications sends
-//! them. It ranks the links, so that the client fails over to a healthy one.
+//! Chooses the stations (servers) to which a client publishes, and fails over to a healthy one when
+//! a station stops answering. It applies to a client that resends its unanswered publications.
 //!
-//! The first `replication_factor` links are the *carriers*. Each carrier gets every publication
-//! that still lacks a final answer, oldest first. A link keeps its place until it fails, because a
-//! station that joins in the middle of a sequence depends on its peers for the beginning.
+//! The client ranks its links (connections to stations), and the first `replication_factor` are the
+//! *carriers*. Each carrier gets every publication that still lacks a final answer, oldest first. A
+//! link keeps its place until it fails, because a station that takes over in the middle of a
+//! topic's messages has to get the earlier ones from other stations.
 //!
-//! A link has failed if it is overdue, has owed an answer for `SILENT_AFTER`, or has given a
-//! temporary refusal. The next review moves it behind the healthy links, but it remains a carrier
-//! if there are too few of those. When a review finds a new carrier, `reassign` sends it the
-//! backlog.
+//! A link has failed if it is marked as overdue, has owed an answer for `SILENT_AFTER`, or has
+//! given a temporary refusal. The next `review` moves it behind the healthy links, but it remains a
+//! carrier if there are too few of those. When a review finds a new carrier, `reassign.rs` sends it
+//! the backlog.
 
 use alloc::vec::Vec;
 
@@ -18,8 +19,8 @@ use crate::base::time::{Duration, Instant};
 use crate::client::types::LinkLoad;
 use crate::collections::sort;
 
-/// How long a link may owe its oldest answer before it loses its place. A station can defer a link
-/// for this long.
+/// How long a link may owe its oldest answer before it loses its place. A healthy station can delay
+/// a link for this long.
 const SILENT_AFTER: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Default)]

@@ -1,13 +1,14 @@
-//! A publisher handle and its announcements (WIRE.md section 7.1).
+//! Lets an application treat several publications as one set, to cancel them together or to tell
+//! subscribers when the set starts and completes (WIRE.md section 7.1).
 //!
-//! The application can make several publications under one handle, to cancel them together or to
-//! let subscribers see when the set starts and completes. This type counts the unsettled ones,
-//! which have no outcome yet, and builds the two *announcements*, which `Publishing` sends as
-//! publications on fixed topics.
+//! The application makes those publications under one *publisher handle*, whose state is here. It
+//! counts the publications that have no outcome yet, and builds the two *announcements* of the
+//! start and the completion, which the client publishes on fixed topics.
 //!
-//! The completion is announced only after a start, once the handle has ended and its publications
-//! have settled, or when it is cancelled. If any publication has failed, it gives the first reason.
-//! An announcement that cannot be sent is only counted, in `announcements_dropped`.
+//! The completion is announced only if the start was. It follows when the handle has ended and all
+//! its publications have an outcome, or when it is cancelled. If any publication has failed, the
+//! announcement gives the first reason. An announcement that cannot be sent is only counted, in
+//! `announcements_dropped`.
 
 use alloc::vec::Vec;
 

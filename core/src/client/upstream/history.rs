@@ -1,14 +1,16 @@
-//! Decides what a subscription that asks for history requests from each station (WIRE.md 9.11).
+//! Decides which station (server) replays which part of the stored history that a subscription asks
+//! for, so that the application does not get old messages once from every station (WIRE.md 9.11).
 //!
-//! The duplicate table does not hold expired publications. A reader recognises their copies only by
-//! sequence number, and a long replay can make it forget sequences. One station at a time therefore
-//! replays such publications. The others wait, and then continue from the *level* of their mesh
-//! (cluster), the time up to which everything has been received. If the replaying link ends, a
-//! waiting one takes over. The reader gets `CaughtUp` once, when every mesh that was asked has sent
-//! its history and no replay is running.
+//! The client's duplicate filter does not hold publications that have expired. A subscription
+//! recognises their copies only by sequence number, and a long replay can make it forget those
+//! numbers. Only one station at a time therefore replays such publications. The others wait, and
+//! then continue from the *level* of their mesh (cluster), the time up to which everything has been
+//! received. If the replaying station's link ends, a waiting one takes over. The application gets
+//! `CaughtUp` once, when every mesh that was asked has sent its history and no replay is running.
 //!
-//! If a station does not store the realm (topic namespace) on disk, it gets a plain subscription
-//! where that can serve the reader. Otherwise the reader learns of the refusal `NotKept`.
+//! If a station does not store the topics on disk, the client subscribes there without history,
+//! provided that this can serve the subscription. Otherwise the application learns of the refusal
+//! `NotKept`.
 
 use super::{Target, Timer, Upstream, UpstreamEvent, UpstreamSubscription};
 use crate::api::request::Start;
@@ -29,7 +31,7 @@ pub(super) struct HistoryRequest {
     pub(super) start: History,
     /// The `since` of the request, by the station's clock.
     pub(super) since: WallMs,
-    /// The subscription is owed nothing before this time.
+    /// The subscription needs no publication from before this time.
     pub(super) level: WallMs,
     /// A publication must not have expired at this time.
     pub(super) floor: WallMs,
@@ -60,7 +62,7 @@ enum Progress {
 
 #[derive(Debug)]
 pub(super) struct HistoryPlan {
-    /// Where a mesh starts that has not carried the subscription.
+    /// Where the history starts at a mesh from which the subscription has not read yet.
     start: Start,
     progress: Progress,
     /// The meshes that have sent their history. It is emptied when the history is complete.
