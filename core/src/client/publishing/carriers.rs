@@ -19,8 +19,8 @@ use crate::base::time::{Duration, Instant};
 use crate::client::types::LinkLoad;
 use crate::collections::sort;
 
-/// How long a link may owe its oldest answer before it loses its place. A healthy station can delay
-/// a link for this long.
+/// How long a link may owe its oldest answer before it loses its place. A station can defer a link
+/// for this long.
 const SILENT_AFTER: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Default)]
