@@ -1,4 +1,8 @@
-//! The command lines of a pipeline's processes.
+//! Tells the fault tests how to start the server, the publisher and the subscriber of a pub/sub
+//! system.
+//!
+//! The trait `Commands` supplies those command lines, so that the same faults can be played against
+//! any broker. `Tidings` implements it for the `tidings` command.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

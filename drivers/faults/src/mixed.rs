@@ -1,6 +1,9 @@
-//! Kills, stops, frozen links and partitions that overlap, drawn from a seed.
+//! Plays random, overlapping faults against a running publisher, subscriber and their servers, to
+//! find the combinations that no fixed script covers.
 //!
-//! A seed fixes the faults and their times. The processes still race, so two runs can differ.
+//! A fault kills, stops or suspends a process, freezes a connection, or cuts a server off from the
+//! others. A seed fixes the faults and their times. The processes still race, so two runs can
+//! differ.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};

@@ -1,4 +1,9 @@
-//! Reads a subscriber's lines, and counts the numbers in them.
+//! Reads what the subscriber of a fault test prints, so that the test can tell which messages were
+//! lost, repeated or reordered.
+//!
+//! Each message is a number on a line of its own, either plain or in a JSON object. The subscriber
+//! may also print *notices*, which are recorded too, because a test must know whether a loss was
+//! reported. The reader can be slowed down to imitate a slow application.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};

@@ -1,4 +1,8 @@
-//! A process that is stopped and started again, and its log.
+//! Runs one publisher, subscriber or server of a fault test as a child process, which the test can
+//! signal, kill and start again.
+//!
+//! All runs of the process write to one log file, in which the test can wait for a text, for
+//! example to learn that a server is ready.
 
 use std::fs::{self, File};
 use std::path::PathBuf;

@@ -1,4 +1,8 @@
-//! A publisher, up to three servers and a subscriber, with a relay on each link.
+//! Sets up the processes of a fault test: a publisher, up to three servers and a subscriber.
+//!
+//! Every connection between them passes through a TCP relay, so that a test can freeze or reset it.
+//! The test feeds numbered lines to the publisher and causes its faults. At the end, a `Tally` says
+//! which of the lines the subscriber has printed.
 
 use std::io::{BufWriter, Write};
 use std::net::SocketAddr;

@@ -1,5 +1,8 @@
-//! A TCP relay that delays, throttles, freezes and resets the connections to servers, and counts
-//! their bytes.
+//! A TCP proxy with which tests and benchmarks imitate a bad network. It delays, throttles, freezes
+//! and resets the connections to servers, and counts their bytes.
+//!
+//! A `Line` sets the delay and the rate. Each server has a `Gate`, through which a test freezes or
+//! resets its connections.
 
 mod connection;
 mod meter;

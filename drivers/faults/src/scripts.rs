@@ -1,4 +1,8 @@
-//! The everyday faults, as steps that work with any system.
+//! The fixed scenarios of the fault tests, such as a server that is killed, a connection that
+//! freezes, or a subscriber that is away for a while.
+//!
+//! Each `Fault` publishes numbered lines and disturbs the processes or their connections on a
+//! schedule. The steps work with any pub/sub system, and the caller judges what has arrived.
 
 use std::thread::sleep;
 use std::time::Duration;

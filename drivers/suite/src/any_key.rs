@@ -1,4 +1,7 @@
-//! A TLS verifier for test peers that skips all checks.
+//! A TLS verifier that accepts any key and any signature.
+//!
+//! Tests use it for the clients and servers that they script themselves, which only need to get
+//! through TLS to reach the code under test.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};

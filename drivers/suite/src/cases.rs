@@ -1,4 +1,7 @@
-//! The test cases, grouped by subject.
+//! The test cases that every driver (I/O layer) must pass, with one module for each subject.
+//!
+//! Each case is a function that takes the driver under test. The macro `suite!` turns them into
+//! tests.
 
 mod addresses;
 mod attacks;

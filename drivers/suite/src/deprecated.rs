@@ -1,4 +1,4 @@
-//! Former names of public items.
+//! Former names of public items, kept so that existing tests of drivers compile.
 
 // A type alias would not provide the unit struct's value.
 pub use crate::any_key::AnyKey as Anything;

@@ -1,5 +1,7 @@
-//! Further cases for the tokio and mio drivers, which share more calls than `Driver` demands. This
-//! module is unstable, and not part of the public interface.
+//! Further test cases for this project's own two drivers (I/O layers), on tokio and on mio.
+//!
+//! Those share more methods than the trait `Driver` demands of every driver, so their tests are
+//! written once here. This module is unstable, and not part of the public interface.
 
 pub mod abandoned;
 pub mod creditless;

@@ -1,4 +1,8 @@
-//! Keys, topics, timeouts and helpers for the cases.
+//! Helpers that keep the test cases for drivers (I/O layers) short: fixed keys, numbered
+//! publications and timeouts.
+//!
+//! `Kit` wraps the driver under test. It starts stations (servers) and nodes (clients), subscribes
+//! and publishes, and panics if an expected result does not come in time.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

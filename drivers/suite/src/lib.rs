@@ -1,7 +1,9 @@
-//! Black-box tests for tidings drivers. Each case finishes within a minute.
+//! Black-box tests that every tidings driver must pass. A *driver* is the code that runs the
+//! library's sans-IO core on real sockets and clocks, for example with tokio or mio.
 //!
 //! Implement [`Driver`] in a test file and call `tidings_suite::suite!(YourDriver);`. Each case
-//! becomes a separate test.
+//! becomes a separate test, and finishes within a minute. The cases start *stations* (servers) and
+//! *nodes* (clients that publish and subscribe) through your driver.
 
 mod any_key;
 mod cases;

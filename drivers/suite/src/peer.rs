@@ -1,4 +1,8 @@
-//! A scripted peer for behaviour that no real driver shows.
+//! A fake client or server that a test case controls step by step, so that it can misbehave towards
+//! the driver (I/O layer) under test.
+//!
+//! It runs the real handshake over a blocking socket. Unlike a real driver, it can use two
+//! different keys there, or stop answering afterwards.
 
 use std::net::TcpStream;
 

@@ -1,4 +1,5 @@
-//! A blocking socket for test peers, with optional TLS.
+//! A blocking socket, with optional TLS, over which a test case reads and writes the protocol's
+//! frames itself when it plays a client, a server or an attacker.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;

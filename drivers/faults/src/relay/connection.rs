@@ -1,4 +1,8 @@
-//! Carries one connection over a [`Line`].
+//! Forwards the bytes of one TCP connection through the relay, a proxy with which tests imitate a
+//! bad network.
+//!
+//! The bytes arrive with the delay and at the rate that the [`Line`] sets. They wait while the test
+//! has frozen their direction, and are lost if it resets the connection.
 
 use std::io;
 use std::net::SocketAddr;

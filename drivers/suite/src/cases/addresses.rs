@@ -1,4 +1,7 @@
-//! Errors for unusable addresses.
+//! Test cases that every driver (I/O layer) must pass when it gets an address that it cannot use.
+//!
+//! An invalid address, a server that is listed twice and an occupied port must fail at the start,
+//! with a message. A host name that does not resolve must be reported and tried again.
 
 use crate::Driver;
 use crate::kit::{Kit, TIMEOUT, host, id, key, until};

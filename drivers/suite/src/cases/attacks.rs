@@ -1,4 +1,9 @@
-//! Handshake attacks over sockets. See also `core/tests/link/attacks` and `drivers/tls/tests`.
+//! Test cases that every driver (I/O layer) must pass when an attacker interferes with the
+//! handshake between a node (client) and a station (server).
+//!
+//! The attacker sits between the two and passes their messages on, uses the station's own key, or
+//! announces an oversized frame. These cases use real sockets. `core/tests/link/attacks` and
+//! `drivers/tls/tests` have further attacks.
 
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;

@@ -1,4 +1,8 @@
-//! How each side reports a failed connection.
+//! Test cases that every driver (I/O layer) must pass when a connection cannot be set up, so that
+//! the user learns why.
+//!
+//! The server has the wrong key, nobody listens, or only one side speaks TLS. A further case checks
+//! that stalled handshakes delay neither other clients nor the server's shutdown.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

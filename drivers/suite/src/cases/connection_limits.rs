@@ -1,4 +1,8 @@
-//! Connection limits per address, and handshake timeouts.
+//! Test cases that every driver (I/O layer) must pass, so that one host cannot use up the
+//! connections of a station (server).
+//!
+//! The station must limit the handshakes and connections of each IP address, and close a handshake
+//! that takes too long. Other addresses must still get in.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};

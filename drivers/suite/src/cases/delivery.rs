@@ -1,4 +1,8 @@
-//! Delivery, ordering and publish outcomes.
+//! Test cases that every driver (I/O layer) must pass for ordinary publishing and subscribing.
+//!
+//! They check that a publication reaches the right subscribers once and in the requested order,
+//! that its publisher learns the outcome, and that a subscription ends when it is dropped or its
+//! client closes. A *fact* is a publication as the subscriber receives it.
 
 use tidings::{Mode, Notice, Outcome, Publish, Refusal, Sources, Subscribe};
 

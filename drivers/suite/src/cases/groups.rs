@@ -1,4 +1,9 @@
-//! Sealed groups and key resolvers.
+//! Test cases that every driver (I/O layer) must pass for end-to-end encrypted topics.
+//!
+//! A *sealed group* is a set of topics that share encryption keys. Here the driver gets those keys
+//! from a `Resolver`, which the application supplies. The cases check that only clients with the
+//! keys can read, that a client waits for keys that come late, and that it never falls back to
+//! plaintext.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
-//! A misbehaving reader or peer does not affect others.
+//! Test cases that every driver (I/O layer) must pass, so that one misbehaving client cannot harm
+//! the others. In one, a subscriber never reads. In the other, a connection sends garbage to the
+//! server.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

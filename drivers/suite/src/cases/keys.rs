@@ -1,4 +1,8 @@
-//! The TLS key and the link key must match.
+//! A test case that every driver (I/O layer) must pass, so that the other end of a connection
+//! cannot have two identities.
+//!
+//! Each end proves its key twice: in TLS, and then in the protocol's own handshake. Both clients
+//! and servers must refuse a peer whose two keys differ.
 
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;

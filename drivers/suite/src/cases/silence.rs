@@ -1,4 +1,8 @@
-//! Peers that stop responding while their connection stays open.
+//! Test cases that every driver (I/O layer) must pass when the other end stops responding but
+//! leaves its connection open.
+//!
+//! The socket reports no error then, so only unanswered keepalive probes reveal the failure. A node
+//! (client) must reconnect, and a station (server) must drop the node.
 
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};

@@ -1,4 +1,8 @@
-//! Blocked sockets and exhausted file descriptors.
+//! Test cases that every driver (I/O layer) must pass when the operating system holds a station
+//! (server) back.
+//!
+//! A station must keep reading from a socket to which it cannot write. If it runs out of file
+//! descriptors, it must keep its connections and accept new ones later.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

@@ -1,4 +1,9 @@
-//! Publisher lookups through a resolver.
+//! Test cases that every driver (I/O layer) must pass when a subscriber accepts only certain
+//! publishers, such as those of one organisation.
+//!
+//! The subscription names these as its `Sources`. Here the driver asks a `Resolver`, which the
+//! application supplies, whether a publisher is one of them. The cases cover a resolver that
+//! answers, one that is slow, and a client that has none.
 
 use std::sync::mpsc;
 

@@ -1,4 +1,8 @@
-//! Station outages and restarts.
+//! Test cases that every driver (I/O layer) must pass when a station (server) dies, shuts down or
+//! restarts.
+//!
+//! A subscriber that still has another station must lose nothing. One that has lost its last
+//! station must be told when the outage begins and when it ends.
 
 use tidings::code::GapReason;
 use tidings::{Item, Notice, Outcome, Refusal};

@@ -1,4 +1,11 @@
-//! A node whose tasks or thread are gone is closed, and its calls say so.
+//! Test cases that the tokio and mio drivers (I/O layers) must pass when a node (client) loses the
+//! tasks or the thread that do its I/O.
+//!
+//! That happens when the program drops the node's runtime, or when the thread dies. The node is
+//! then *abandoned*, and a method that waited for it would hang forever. So the node must count as
+//! closed: waiting and later operations fail, but a subscriber still gets what has already arrived.
+//!
+//! Each driver's tests implement `AbandoningDriver`, and run the cases with `__abandoned!`.
 
 use std::sync::{Arc, mpsc};
 use std::time::Duration;

@@ -1,4 +1,9 @@
-//! A scripted station without the capability `credit`, at which a full queue pauses a node's link.
+//! A fake station (server) without flow control, with which a test makes a node (client) stop
+//! reading its socket.
+//!
+//! A real station sends a subscriber only as much as that subscriber has allowed, which is called
+//! *credit*. This one does not offer credit, so a node that must wait for room in a full queue can
+//! only pause the whole connection. A test sees the pause because a ping goes unanswered.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

@@ -1,4 +1,8 @@
-//! A blocking adapter for the calls that tokio and mio have, but that another driver may lack.
+//! `ExtendedDriver`, the trait through which shared test cases call the methods that the tokio and
+//! mio drivers (I/O layers) both have, but that another driver may lack.
+//!
+//! It adds convenience methods, callbacks and status queries to `Driver`. Its methods block, so
+//! that one case serves both the async driver and the blocking one.
 
 use std::time::Duration;
 

@@ -1,5 +1,8 @@
-//! Detects busy loops. The case reads the CPU time of the whole process from `/proc`, so it needs
-//! Linux and a test binary of its own.
+//! A test case that the tokio and mio drivers (I/O layers) must pass: clients and a server that
+//! have nothing to do must use almost no CPU time. It detects busy loops.
+//!
+//! The case reads the CPU time of the whole process from `/proc`, so it needs Linux and a test
+//! binary of its own.
 
 use std::net::TcpStream;
 use std::thread::sleep;

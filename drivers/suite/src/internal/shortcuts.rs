@@ -1,4 +1,13 @@
-//! The one-call methods, handlers, reports and closing. Each case chooses TLS or TCP itself.
+//! Test cases that the tokio and mio drivers (I/O layers) must both pass for their convenience
+//! methods, such as `connect`, `subscribe_to` and `publish_to`, and for their callbacks.
+//!
+//! The cases check that these methods deliver publications, that errors and diagnostic callbacks
+//! name the cause of a failure, and that such a callback may use the node (client). They also check
+//! that a subscription's handlers get what was queued when the node closed, and that a subscription
+//! can resume from a position that was saved before its first publication.
+//!
+//! Each driver's tests run the cases once, with `__shortcuts!`. A case starts its own station
+//! (server), and chooses TLS or TCP itself.
 
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
