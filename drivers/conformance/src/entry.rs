@@ -1,4 +1,9 @@
-//! Checked access to the fields of an entry, and the two ways in which running an entry can stop.
+//! Reads the fields of an *entry*, which is one test case in the JSON files of test vectors. A
+//! missing or mistyped field fails the entry with a message that names it.
+//!
+//! `Error` separates such a failure from a *refusal*, in which the library rejects the input,
+//! because many entries expect a refusal. The file also has the fixed clocks and keys that the
+//! vectors assume.
 
 use std::fmt::Display;
 

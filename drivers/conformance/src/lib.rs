@@ -1,7 +1,9 @@
-//! Runs the tidings test vectors against this implementation.
+//! Checks that this implementation follows the tidings protocol, by running the *test vectors*:
+//! JSON files of inputs and expected results, which implementations in any language can use.
 //!
-//! Each JSON file holds one *family* of entries. `vectors/README.md` describes the formats. The
-//! command `tidings conformance` and this crate's tests both use this runner.
+//! Each file holds one *family*, the test cases for one subject, and each case is an *entry*.
+//! `vectors/README.md` describes the formats. The command `tidings conformance` and this crate's
+//! tests both use this runner.
 
 mod entry;
 mod peer;

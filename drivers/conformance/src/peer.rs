@@ -1,4 +1,8 @@
-//! The far end of a link to a real `Client` or `Station`. After the handshake it sends any bytes.
+//! A fake client or server with which the test vectors talk to a real `Station` (server) or
+//! `Client` in memory.
+//!
+//! A `Peer` completes the handshake, and then sends whatever bytes a test gives it, even invalid
+//! ones. The file also builds the real side, and advances its clock.
 
 use bytes::BytesMut;
 use tidings::code::{CloseReason, HandshakeRefusal};

@@ -1,5 +1,7 @@
-//! A publishing client whose stations are scripted. The caller chooses every answer, every
-//! disconnect and the time. Each method ends by collecting the client's output.
+//! A test fixture for publishing: a real `Client` whose stations (servers) are faked in memory.
+//!
+//! The test chooses every answer, every disconnect and the time, and then checks what the client
+//! has sent and which outcomes it has reported. Each method ends by collecting that output.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,8 @@
-//! Families that drive a state machine step by step and check its output after each step.
+//! Runs the test vectors that check behaviour over time, such as ordering, timeouts and
+//! reconnecting.
+//!
+//! Such a vector is a *trace*: a list of steps for a state machine, with the output that is
+//! expected after each step. Most submodules run the JSON file of their name in `vectors/`.
 
 pub(crate) mod backoff;
 pub(crate) mod continuity;

@@ -1,5 +1,7 @@
-//! Families that test encodings and cryptography. An accepted input is also encoded again, which
-//! must reproduce its bytes.
+//! Runs the test vectors that check the protocol's encodings and cryptography. Most submodules run
+//! the JSON file of their name in `vectors/`.
+//!
+//! Many of them also encode an accepted input again, which must reproduce its bytes.
 
 pub(crate) mod batches;
 pub(crate) mod calls;

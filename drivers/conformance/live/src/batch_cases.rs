@@ -1,4 +1,8 @@
-//! Checks that a subscriber verifies each member of a batch (WIRE.md section 6.4).
+//! Conformance cases that check that a subscriber verifies every publication in a *batch*, a set of
+//! publications that share one signature (WIRE.md section 6.4).
+//!
+//! The cases play the server. The program under test must deliver the genuine *members* of each
+//! batch, and none of the forged ones.
 
 use tidings::wire::capability::BATCH;
 

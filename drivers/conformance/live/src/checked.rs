@@ -1,4 +1,8 @@
-//! The result of a case, and the errors that end it without a failure.
+//! `Checked`, the result of a conformance case, whose error says how the implementation under test
+//! has deviated from the protocol.
+//!
+//! Two errors are not failures in themselves. `NotApplicable` skips the case, and `NoRoom` makes
+//! the runner try it again for a limited time.
 
 use std::error::Error;
 use std::fmt;

@@ -1,4 +1,9 @@
-//! One end of a link, on which a case chooses every byte.
+//! The tester's end of a connection to the implementation that a conformance case checks. It can
+//! play a client or a server.
+//!
+//! A `Connection` runs the handshake, and by default answers keepalive probes. The case chooses the
+//! other bytes, so it can also send invalid frames, split its writes or close in the middle of a
+//! frame. A received frame that is invalid or unexpected fails the case.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice, Read, Write};

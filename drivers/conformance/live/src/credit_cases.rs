@@ -1,4 +1,6 @@
-//! Checks that a station keeps to a subscriber's credit (WIRE.md section 9.10).
+//! Conformance cases that check the flow control of a station (server): it must send a subscriber
+//! no more than that subscriber has allowed, which is called its *credit* (WIRE.md section 9.10).
+//! The cases play the clients.
 
 use tidings::wire::{CreditLimits, Frame, Pace, ResumeOutcome, Subscribe, Subscribed};
 

@@ -1,7 +1,9 @@
-//! Checks that a program ends a link when a deadline passes, and only then (WIRE.md section 9.5).
+//! Conformance cases that check a client program's timeouts. They play a station (server) that
+//! falls silent or stalls, and the program must end the connection when a deadline passes, and only
+//! then (WIRE.md section 9.5).
 //!
-//! Each case that depends on the program's probe interval has a name under `silent_station`, so a
-//! node with a longer interval can skip them together.
+//! Each case that depends on the interval of the program's keepalive probes has a name under
+//! `silent_station`, so that a program with a longer interval can skip them together.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,7 @@
-//! Says which part of a handshake or a publication is wrong, and where WIRE.md has its rule.
+//! Writes the message of a conformance case that has received an invalid handshake or publication.
+//!
+//! The library's own errors are too brief to help the author of another implementation. These
+//! messages say which part is wrong, and where WIRE.md, the protocol's specification, has its rule.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The first step of the cases that programs of every kind play.
+//! Gets a working connection from the client program under test, whether it publishes or
+//! subscribes, so that one conformance case can serve both kinds of program.
 
 use crate::connection::Connection;
 use crate::publisher_cases;

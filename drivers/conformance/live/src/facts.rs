@@ -1,4 +1,8 @@
-//! The publications that the cases send.
+//! Builds the signed publications, or *facts*, that the conformance cases send to the
+//! implementation under test.
+//!
+//! Besides genuine ones, it builds encrypted, batch-signed and expired ones, and ones with a
+//! deliberate `Flaw` that a receiver must reject.
 
 use std::ops::RangeInclusive;
 use std::rc::Rc;

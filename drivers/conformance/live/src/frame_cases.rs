@@ -1,4 +1,8 @@
-//! Checks which frames a program bears, and at which it ends its link (WIRE.md sections 1 to 3).
+//! Conformance cases that check how a client program handles unusual frames from its server
+//! (WIRE.md sections 1 to 3).
+//!
+//! The program must answer pings, skip frames of unknown types and read frames up to its size
+//! limit. It must end the connection at an invalid or oversized frame.
 
 use serde_json::Value;
 use tidings::wire::{Frame, Progress};

@@ -1,4 +1,8 @@
-//! The group whose key a program can ask for (WIRE.md section 6.1).
+//! Creates the encryption key with which a conformance case tests whether a client program can
+//! decrypt publications (WIRE.md section 6.1).
+//!
+//! A *group* is a set of topics that share such keys. The program asks for the key through
+//! placeholders in its command line, which stand for a key file, or for the key and its id in hex.
 
 use std::time::Duration;
 

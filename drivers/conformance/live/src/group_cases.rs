@@ -1,4 +1,6 @@
-//! Checks that a program with a group's key opens sealed facts (WIRE.md section 6.1).
+//! A conformance case that checks that a subscriber decrypts (*opens*) encrypted (*sealed*)
+//! publications, and reports those that it cannot decrypt (WIRE.md section 6.1). It applies only to
+//! a program that has asked for the key of the topic's group.
 
 use serde_json::json;
 use tidings::crypto::{PeriodKey, SealContext, Subkey};

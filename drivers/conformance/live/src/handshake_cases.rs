@@ -1,4 +1,5 @@
-//! Checks that a program refuses a station that breaks the handshake (WIRE.md section 8).
+//! Conformance cases that check that a client program refuses a station (server) whose handshake is
+//! invalid, or whose key is not the one that the program was told to expect (WIRE.md section 8).
 
 use serde_json::Value;
 use tidings::WallMs;

@@ -1,6 +1,8 @@
-//! Checks how a station serves the history of a kept realm (WIRE.md section 9.11).
+//! Conformance cases that check how a station (server) replays stored publications to a subscriber,
+//! and then continues with live ones (WIRE.md section 9.11). The cases play the clients. Most need
+//! a *kept realm*, which is a namespace of topics that the station stores.
 //!
-//! Each case has topics of its own, so the entries of earlier runs do not match its filter.
+//! Each case has topics of its own, so what earlier runs have stored does not match its filter.
 
 use std::time::Duration;
 

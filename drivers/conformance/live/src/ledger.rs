@@ -1,4 +1,9 @@
-//! Checks each publication of a program against its link and all earlier ones (WIRE.md section 6).
+//! Checks each publication that the program under test sends in a conformance case (WIRE.md section
+//! 6).
+//!
+//! A publication must be validly signed by the client on that connection, and have a plausible
+//! date. The `Ledger` also remembers the program's earlier publications, so that it notices a
+//! sequence number that is skipped, or used again for other contents.
 
 use std::collections::BTreeMap;
 

@@ -1,10 +1,12 @@
-//! The cases with which `tidings conformance` tests another implementation over a socket.
+//! The test cases with which `tidings conformance` checks, over a socket, that another
+//! implementation follows the protocol in WIRE.md.
 //!
-//! Each case runs on a fresh *rig*: `rig::Rig` plays a station for a program, and
-//! `station_rig::Rig` plays nodes for a station. The cases block their threads.
+//! Each case runs on a fresh fixture, called a *rig*. To test a client program, `rig::Rig` starts
+//! it and plays its station (server). To test a station, `station_rig::Rig` plays its nodes
+//! (clients). The cases block their threads.
 //!
-//! Only the command uses this crate. Its items are no part of the public interface, but the
-//! command of release 0.1.4 must still compile against it.
+//! Only the command uses this crate. Its items are no part of the public interface, but the command
+//! of release 0.1.4 must still compile against it.
 
 #![doc(hidden)]
 #![allow(missing_debug_implementations, reason = "only the command uses it")]

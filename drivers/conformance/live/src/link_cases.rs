@@ -1,4 +1,9 @@
-//! Checks how a program opens, keeps and ends its link.
+//! Conformance cases that check how a client program opens, keeps and ends its *link*, the
+//! connection to its server.
+//!
+//! The program must dial again after a refused connection or an invalid frame, use a new nonce in
+//! each handshake, and refuse a server that does not prove its key. The list here also has two
+//! cases about timeouts from `deadline_cases.rs`.
 
 use std::time::Duration;
 

@@ -1,4 +1,9 @@
-//! Plays a kept realm to a subscriber that reads it from the start (WIRE.md section 9.11).
+//! Conformance cases for a client program that reads stored publications from the start, and then
+//! continues with live ones (WIRE.md section 9.11). The cases play its station (server).
+//!
+//! Stored publications may have expired since. The program must therefore judge expiry not by the
+//! present time but by its *floor*, a time that rises as the station reports the replay's progress.
+//! It must also resume an interrupted replay, and report what is missing.
 
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};

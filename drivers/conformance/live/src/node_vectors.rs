@@ -1,7 +1,10 @@
-//! Plays the entries of `node.json` that need no deadline to pass.
+//! Conformance cases that play the test vectors in `node.json` to a subscriber program over a
+//! socket. They check how it reacts to its server's frames, and from which position it resumes
+//! after a lost connection. Vectors in which a deadline must pass are left out.
 //!
-//! The program chooses its ids and reads another topic than the vectors' node. Each frame therefore
-//! gets the program's id, and each event a publication that the program must deliver.
+//! The program chooses its own request ids, and reads another topic than the vectors assume. Each
+//! frame therefore gets the program's id, and each event a publication that the program must
+//! deliver.
 
 use serde_json::{Value, json};
 use tidings::RunId;

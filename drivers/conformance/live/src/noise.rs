@@ -1,7 +1,10 @@
-//! What is legal but unusual on a link: probes, unknown frames, large frames and split writes.
+//! Mixes *noise* into what the conformance cases send: traffic that is legal but unusual, and that
+//! an implementation must therefore tolerate. It consists of pings, unknown frames, large frames
+//! and split writes.
 //!
-//! A seed decides all of it, so a failure can be replayed. Noise only precedes a burst of frames.
-//! A pause inside a burst could outlast a subscriber's order timeout, and fail a correct program.
+//! A seed decides all of it, so a failure can be replayed. Noise only precedes a burst of frames. A
+//! pause inside a burst could outlast the time for which a subscriber waits for a missing
+//! publication, and fail a correct program.
 
 use fastrand::Rng;
 use tidings::wire::{Frame, PREFIX};

@@ -1,4 +1,8 @@
-//! Checks which publications a subscriber accepts (WIRE.md sections 2 and 4 to 6).
+//! Conformance cases that check which publications a subscriber accepts (WIRE.md sections 2 and 4
+//! to 6). On the wire, a publication is a signed *object*.
+//!
+//! The cases play the server. The program under test must drop what is malformed, wrongly signed,
+//! out of date or on another topic, and must accept every valid payload up to its size limit.
 
 use curve25519_dalek::scalar::{Scalar, clamp_integer};
 use serde_json::{Value, json};

@@ -1,4 +1,9 @@
-//! The rules of ordering that depend on time or room, or that `sequences.json` cannot express.
+//! Conformance cases that check how a subscriber orders publications, where that depends on time or
+//! on its memory, or where the test vectors in `sequences.json` cannot express the rule.
+//!
+//! A subscriber *holds* the publications behind a missing sequence number, which is a *hole*. The
+//! cases play the server, and check that such a hold ends. They also cover very large numbers,
+//! publishers that restart, and more publishers than the subscriber may have room for.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,7 @@
-//! The cases that each kind of program must pass (WIRE.md, "Profiles").
+//! Lists the conformance cases that each kind of client program must pass: a subscriber, a reader
+//! of stored history, or a publisher. Such a list is a *profile* (WIRE.md, "Profiles").
+//!
+//! The file also says which cases are optional, slow, or left out of a default run.
 
 pub use crate::rig::Kind;
 use crate::rig::Rig;

@@ -1,4 +1,7 @@
-//! The program under test: its process and the JSON lines that it prints.
+//! Runs the client program that a conformance case tests, as a child process.
+//!
+//! The program reports what it receives as JSON lines on its standard output, which the case reads
+//! here. A publisher may take the lines to publish from its standard input.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, BufRead, BufReader, Read, Write};

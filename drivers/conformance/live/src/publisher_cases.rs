@@ -1,4 +1,5 @@
-//! Checks the publications that a program sends to a scripted station.
+//! Conformance cases that check how a client program signs, dates, numbers and resends its
+//! publications. The cases play its station (server).
 //!
 //! A program may publish by itself or from its standard input, may wait for each answer, and may
 //! exit once it has an outcome. So most cases demand one publication, and check any further ones.

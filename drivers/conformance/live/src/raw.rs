@@ -1,4 +1,5 @@
-//! Builds the frames and objects that the core's encoders would never write.
+//! Builds and edits CBOR by hand, so that conformance cases can send the invalid or unknown frames
+//! and publications that the library's own encoders would never write.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
-//! A scripted node's end of its subscription, which has the id 1.
+//! The subscriber that a conformance case plays when it tests the flow control or the history of a
+//! station (server).
+//!
+//! A `Reader` has one subscription, with the id 1. It tells the station how much it may send, and
+//! checks that the expected publications and the end of a replay arrive in the right order.
 
 use std::time::Duration;
 

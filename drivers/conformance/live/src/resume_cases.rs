@@ -1,4 +1,6 @@
-//! Checks that a subscriber loses nothing in silence when its link ends (WIRE.md section 9.4).
+//! Conformance cases that check that a subscriber resumes from the right position after its
+//! connection ends, and reports whatever it has lost (WIRE.md section 9.4). The cases play the
+//! server, which ends the connection in various ways and then replays publications.
 
 use serde_json::json;
 use tidings::code::{CloseReason, HandshakeRefusal, SkipReason};

@@ -1,4 +1,9 @@
-//! A running program, and the scripted station that it connects to.
+//! The fixture of the conformance cases that test a client program. A `Rig` starts the program, and
+//! plays the station (server) to which it connects.
+//!
+//! A case uses the rig to accept connections and subscriptions, to send publications, and to wait
+//! for the JSON lines in which the program reports what it has received. A notice of loss that the
+//! case does not expect fails it.
 
 use std::ffi::{OsStr, OsString};
 use std::io;

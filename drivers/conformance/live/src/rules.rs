@@ -1,4 +1,7 @@
-//! Names the rule that a failure breaks. `RULES.md` is the only list of the rules.
+//! Adds to the failure of a conformance case the protocol rule that was broken, with its section of
+//! WIRE.md, so that the implementation's author knows what to fix.
+//!
+//! The rules are parsed from the table in `RULES.md`, which is their only list.
 
 use std::error::Error;
 use std::fmt;

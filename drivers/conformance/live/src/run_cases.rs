@@ -1,4 +1,8 @@
-//! Checks that subscribers and stations handle a run like its single frames (WIRE.md section 9.13).
+//! Conformance cases for the *run*, a frame that packs several publications, or answers to them, to
+//! save bytes (WIRE.md section 9.13).
+//!
+//! Subscribers and stations (servers) must treat a run like the single frames for which it stands,
+//! and reject a forged one. The file has cases for both.
 
 use tidings::wire::capability::{BATCH, RUNS};
 use tidings::wire::{Event, Frame, Pace, Publish, ResumeOutcome, Route, Via};

@@ -1,4 +1,8 @@
-//! Encodes the `publications` of a run (WIRE.md section 9.13), for a batch of four.
+//! Encodes a *run*, which packs several publications into one frame, for the conformance cases that
+//! send one (WIRE.md section 9.13).
+//!
+//! The publications are the *members* of a batch of four that share one signature. A run carries
+//! all of them or one half, and `forge` changes a payload so that the signature no longer fits.
 
 use tidings::wire::Object;
 use tidings::wire::cbor::Writer;

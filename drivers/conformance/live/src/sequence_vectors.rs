@@ -1,7 +1,10 @@
-//! Plays the entries of `sequences.json` that hold for every subscriber and need no clock to move.
+//! Conformance cases that play the test vectors in `sequences.json` to a subscriber program over a
+//! socket. They check the order in which it prints publications, and the losses that it reports.
+//! Only the vectors that hold for every subscriber and need no clock to move are played.
 //!
-//! All dates move to the present. A line names neither its publisher nor its epoch, so each payload
-//! names both. Lines of different sequences may come in any order.
+//! All dates move to the present. A printed line names neither its publisher nor its *epoch*, which
+//! identifies the publisher's run, so each payload names both. Lines of different publishers or
+//! epochs may come in any order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,4 +1,6 @@
-//! Plays scripted nodes to a station, and checks its frames against WIRE.md section 9.
+//! The basic conformance cases for a station (server). They play its clients, and check that it
+//! forwards publications to the right subscribers, refuses forgeries, drops copies and replays what
+//! a returning subscriber has missed (WIRE.md section 9).
 
 use tidings::RunId;
 use tidings::code::{CloseReason, SubscribeRefusal};

@@ -1,4 +1,9 @@
-//! Scripted nodes that are connected to the station under test.
+//! The fixture of the conformance cases that test a station (server). A `Rig` connects to the
+//! running station as a publisher with a topic of its own, and opens further client connections
+//! when a case asks for them.
+//!
+//! If the station lacks an optional feature that a case needs, the rig ends the case as not
+//! applicable.
 
 use std::cell::RefCell;
 use std::net::TcpStream;

@@ -1,4 +1,8 @@
-//! The ways in which a subscriber could lose a fact without a notice.
+//! Conformance cases that check that a subscriber tells its application when it misses
+//! publications. The cases play a server that skips publications, refuses the subscription, or
+//! sends a publication that the subscriber cannot decrypt.
+//!
+//! The list here also has cases that play test vectors, whose code is in other files.
 
 use serde_json::json;
 use tidings::code::{SkipReason, SubscribeRefusal};

@@ -1,4 +1,8 @@
-//! Plays a scripted station to a subscriber, and checks the lines that the subscriber prints.
+//! The basic conformance cases for a subscriber. They play a station (server) that reorders,
+//! repeats, forges or withholds publications, or that drops the connection.
+//!
+//! The program under test prints a JSON line for each publication that it delivers, called a
+//! *fact*, and for each notice of a loss. The cases check those lines.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,9 @@
-//! The scripted station's end of a subscription.
+//! Serves the subscription of the client program under test, for the conformance cases that play
+//! its station (server).
+//!
+//! A case only queues publications. `Subscription` gives them their offsets, keeps to the
+//! subscriber's flow control (*credit*), and sends the `progress` frames that keep the subscription
+//! alive.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! The machine's clock and randomness.
+//! Gives the conformance cases the real time and random keys. The implementation under test runs on
+//! a real clock, so the cases cannot use fixed dates.
 
 use tidings::crypto::SecretKey;
 use tidings_common::Clock;

@@ -1,4 +1,7 @@
-//! Reads the built-in vectors, which some cases play at a program.
+//! Reads the test vectors, the JSON files of inputs and expected results that are built into the
+//! command, so that conformance cases can play some of them to a client program over a socket.
+//!
+//! In a build without the feature `vectors`, those cases do not apply.
 
 use serde_json::Value;
 

@@ -1,4 +1,8 @@
-//! What a case is, and how it waits for what it expects.
+//! Defines a conformance `Case`, which is a named test function, and the polling loop in which a
+//! case waits for a frame or a line from the implementation under test.
+//!
+//! Each wait has a `Timeout`, so a silent implementation fails the case with a message that names
+//! what was expected. `SetupError` says why a case could not begin at all.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,5 @@
-//! `backoff`: how long a client waits before it dials a station again. Its other station stays up.
+//! Runs the test vectors in `backoff.json`, which check how long a client waits before it dials a
+//! station (server) again. The client has a second station, which stays up.
 
 use serde_json::{Value, json};
 use tidings::code::{CloseReason, HandshakeRefusal};

@@ -1,4 +1,6 @@
-//! `continuity`: interruptions, replays and gaps of one subscription.
+//! Runs the test vectors in `continuity.json`, which check what a subscriber is told when its
+//! connections end and return: that it was interrupted, and then either that a replay has made up
+//! for the outage or that publications may be missing.
 
 use std::collections::BTreeMap;
 

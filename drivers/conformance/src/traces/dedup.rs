@@ -1,4 +1,5 @@
-//! `dedup`: recognising copies of a publication.
+//! Runs the test vectors in `dedup.json`, which check the table with which a receiver recognises
+//! copies of a publication, so that it delivers each only once.
 
 use std::collections::{BTreeMap, BTreeSet};
 

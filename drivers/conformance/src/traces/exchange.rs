@@ -1,4 +1,7 @@
-//! Frame input and output in the format of the `station`, `node` and `mesh` families.
+//! Passes the frames of a test vector's step to the client or station (server) under test, and
+//! turns the frames that it sends into JSON, for comparison with the expected ones.
+//!
+//! The runners in `station.rs`, `node.rs`, `mesh.rs` and `paced.rs` share this format.
 
 use serde_json::Value;
 use tidings::Now;

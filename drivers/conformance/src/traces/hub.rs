@@ -1,4 +1,6 @@
-//! `hub`: one in-process topic with its subscribers and tracked publishers.
+//! Runs the test vectors in `hub.json`, which check publishing and subscribing inside one process.
+//! Each has one topic, and checks what its subscribers receive and what publishers learn about the
+//! acknowledgement of their messages.
 
 use std::collections::BTreeMap;
 use std::iter;

@@ -1,4 +1,8 @@
-//! `key_history`: a whole member that pulls keys and reads sealed history, and extended grants.
+//! Runs the test vectors in `key_history.json`, which check that a real client gets the keys of
+//! encrypted topics, even if it needs an old key to read history or if the key service is slow.
+//!
+//! The key service is called the *distributor*, and a request to it a *pull*. Further vectors check
+//! when a distributor may still accept an expired *grant*, the signed permission to get keys.
 
 use serde_json::{Value, json};
 use tidings::call::ServiceId;

@@ -1,7 +1,9 @@
-//! `links`: rising ids, answers to unknown ids, and the frame timeout.
+//! Runs the test vectors in `links.json`, which check the rules for one connection: request ids
+//! must rise, an answer must have a known id, and a frame must arrive in time.
 //!
-//! A trace does not give `self` a role, so a client and a station play it together. The client
-//! makes the requests of `self`, and the station receives the requests of the peer.
+//! A vector calls the side under test `self`, but does not say whether that is a client or a
+//! station (server). So one of each plays it together. The client makes the requests of `self`, and
+//! the station receives the requests of the other side.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! `liveness`: the keepalive probes of one end of a link.
+//! Runs the test vectors in `liveness.json`, which check when one end of a connection sends
+//! keepalive probes, and when it gives up on the other end.
 
 use serde_json::{Value, json};
 use tidings::link::{HandshakeStep, Link};

@@ -1,4 +1,6 @@
-//! `mesh`: the frames that a whole station exchanges with its peers.
+//! Runs the test vectors in `mesh.json`, which check how a station (server) shares subscriptions
+//! and publications with the other stations of its cluster, or *mesh*. The runner plays those
+//! stations and the clients against a real `Station`, and compares the frames that it sends.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! `node`: the frames that a whole client sends to its one station.
+//! Runs the test vectors in `node.json`, which check the frames that a real `Client` sends as it
+//! subscribes, publishes and reconnects. The runner plays the client's only station (server).
 
 use serde_json::{Value, json};
 use tidings::{ClientConfig, RealmId, Sources, Subscribe};

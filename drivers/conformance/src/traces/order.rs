@@ -1,4 +1,8 @@
-//! `order` and `guess`: the delivery order of one lane, with and without epochs.
+//! Runs the test vectors in `order.json` and `guess.json`, which check the order in which a
+//! subscriber delivers the publications of one publisher on one topic. A `Lane` does that ordering.
+//!
+//! A publication normally carries an *epoch*, which tells the publisher's runs apart. In
+//! `guess.json` it has none, so the subscriber must infer a restart from the sequence numbers.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
-//! `outcomes`: which links a publication is sent on, and how its ticket settles.
+//! Runs the test vectors in `outcomes.json`, which check to which stations (servers) a client sends
+//! a publication, and which outcome it then reports to the application. A *ticket* identifies the
+//! publication until it has that outcome.
 
 use std::collections::BTreeMap;
 

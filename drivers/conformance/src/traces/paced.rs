@@ -1,4 +1,8 @@
-//! `credit` and `history`: a whole station with paced subscriptions, with or without a store.
+//! Runs the test vectors in `credit.json` and `history.json`, which check flow control and the
+//! replay of stored publications at a real `Station` (server).
+//!
+//! Their subscriptions are *paced*: the station may send only as much as the subscriber has
+//! allowed, which is its *credit*. If a vector needs history, the station gets a store in memory.
 
 use std::collections::BTreeMap;
 

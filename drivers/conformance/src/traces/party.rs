@@ -1,4 +1,8 @@
-//! A whole client whose station accepts every request and has history.
+//! A test fixture: a real `Client`, connected to a fake station (server) that offers history and
+//! accepts the client's requests.
+//!
+//! It serves the test vectors that check what a client does once it has subscribed. A test can also
+//! give the station membership records to serve, or make it refuse some publications.
 
 use tidings::code::{OutcomeCode, PublishRefusal};
 use tidings::crypto::Profile;

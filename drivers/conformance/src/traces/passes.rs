@@ -1,4 +1,8 @@
-//! `passes`: their format, the terms of inviters, and a whole station's answer to a holder.
+//! Runs the test vectors in `passes.json`. A *pass* is a short-lived permission to read, which a
+//! member signs for a client that is not a member.
+//!
+//! The vectors check the format of a pass, the record that entitles a member to sign passes, and
+//! what a real station (server) allows a client that shows one.
 
 use serde_json::{Value, json};
 use tidings::WallMs;

@@ -1,4 +1,9 @@
-//! `peer_logs` and `history_reader`: outstanding peers, at a whole station and at a whole client.
+//! Runs the test vectors that check that a subscriber does not take stored history for complete
+//! while its station (server) has yet to copy publications from another station. That other station
+//! is then an *outstanding* peer.
+//!
+//! `peer_logs.json` checks what a real `Station` sends, and `history_reader.json` what a real
+//! `Client` tells its application.
 
 use std::collections::BTreeMap;
 

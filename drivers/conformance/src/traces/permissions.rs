@@ -1,4 +1,6 @@
-//! `permissions`: a whole station's answer to one request, under its rules and records.
+//! Runs the test vectors in `permissions.json`, which check access control. Each starts a real
+//! `Station` (server) with access rules and membership records, sends it one request, and checks
+//! whether the station accepts it or why it refuses.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,6 @@
-//! `resume`: a station with one realm, and subscribers that return with a position.
+//! Runs the test vectors in `resume.json`, which check what a real `Station` (server) does when a
+//! subscriber returns with the position up to which it had read. The station must replay what the
+//! subscriber has missed, or say that it no longer can.
 
 use std::collections::BTreeMap;
 

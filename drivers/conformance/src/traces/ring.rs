@@ -1,4 +1,6 @@
-//! `ring`: a ring with absolute positions, and its readers.
+//! Runs the test vectors in `ring.json`, which check the ring buffer that holds recent
+//! publications. Positions in it keep rising when old items are dropped, so a reader that has
+//! fallen behind must learn exactly how many it has lost.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,9 @@
-//! `sequences`: what the application of a whole client reads, over hours and many epochs.
+//! Runs the test vectors in `sequences.json`, which check the publications and notices of loss that
+//! a real `Client` hands to its application, over hours and across many restarts of the publishers.
+//!
+//! A *sequence* is the numbered publications of one publisher on one topic in one of its runs, and
+//! an *epoch* identifies that run. The runner signs the publications and plays the station
+//! (server).
 
 use serde_json::{Value, json};
 use tidings::crypto::{Seal, Subkey};

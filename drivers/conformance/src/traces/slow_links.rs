@@ -1,4 +1,6 @@
-//! `slow_links`: the deadlines and reports of a whole client or station on one slow link.
+//! Runs the test vectors in `slow_links.json`, which check that a real client or station (server)
+//! keeps a slow connection while bytes still advance on it. They cover its timeouts, and the frames
+//! in which it reports how many bytes it has received.
 
 use serde_json::{Value, json};
 use tidings::pump::Machine;

@@ -1,4 +1,8 @@
-//! `verdicts`: lookups of publishers, and the facts that wait for them.
+//! Runs the test vectors in `sources.json`, which check how a subscriber finds out whether it may
+//! accept a publisher.
+//!
+//! The subscriber looks the publisher up, and caches the answer as a *verdict*. The vectors cover
+//! that cache, the rate limits on lookups, and the publications that wait for an answer.
 
 use std::collections::BTreeMap;
 

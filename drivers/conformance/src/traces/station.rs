@@ -1,4 +1,5 @@
-//! `station`: the frames with which a whole station answers its nodes.
+//! Runs the test vectors in `station.json`, which check the frames with which a real `Station`
+//! (server) answers its clients. The runner plays the clients.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
-//! `tallies`: their format, a whole station's answer, and the checker's verdict.
+//! Runs the test vectors in `tallies.json`. A *tally* is a publisher's signed list of the sequence
+//! numbers that it has sent, with which a subscriber proves that it has missed nothing.
+//!
+//! The vectors check the format of a tally, whom a real station (server) allows to send and get
+//! tallies, and what a subscriber concludes from them.
 
 use std::collections::BTreeSet;
 

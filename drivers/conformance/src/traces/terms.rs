@@ -1,4 +1,8 @@
-//! `terms`: their format, a whole station's answer, a whole reader's verdict, and issuing.
+//! Runs the test vectors in `terms.json`. A *term* is the signed record of when a client was a
+//! member, with which subscribers check the publishers of old publications.
+//!
+//! The vectors check the format of a term, to whom a real station (server) gives it, whether a
+//! subscriber accepts a publication of a given date, and how the term's signer updates it.
 
 use serde_json::{Value, json};
 use tidings::crypto::Profile;

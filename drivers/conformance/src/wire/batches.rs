@@ -1,4 +1,8 @@
-//! `batches`: signing a batch, and verifying its members with a cold and a warm cache.
+//! Runs the test vectors in `batches.json`, which check signing and verifying a *batch*: several
+//! publications that share one signature.
+//!
+//! A receiver caches the signatures that it has verified, so each publication is checked both with
+//! an empty cache and after a genuine one of its batch.
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};

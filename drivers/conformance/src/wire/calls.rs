@@ -1,4 +1,6 @@
-//! `calls`: call messages, their encryption, and key pulls.
+//! Runs the test vectors in `calls.json`, which check the encoding and the encryption of *calls*,
+//! the requests and replies between two clients. They include the *pull*, a request for the keys of
+//! encrypted topics.
 
 use serde_json::{Value, json};
 use tidings::call::{CallContext, CallKey, Message, Suite};

@@ -1,4 +1,6 @@
-//! `cbor` and `rfc/rfc8949`: the CBOR rule.
+//! Runs the test vectors in `cbor.json` and `rfc/rfc8949.json`, which check that the library
+//! accepts exactly the subset of CBOR that the protocol allows (WIRE.md section 2), and encodes it
+//! to the same bytes again.
 
 use serde_json::{Value, json};
 use tidings::wire::cbor::{self, Reader, Writer};

@@ -1,4 +1,6 @@
-//! `codes`: the closed sets of WIRE.md section 10.
+//! Runs the test vectors in `codes.json`, which check that the library's codes, such as the reasons
+//! for a refusal or a closed connection, have the names and numbers that the protocol gives them
+//! (WIRE.md section 10).
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,6 @@
-//! `derived_keys`: the key periods that a distributor derives from a secret.
+//! Runs the test vectors in `derived_keys.json`, which check the encryption key that a key service
+//! (*distributor*) derives from its secret for a group of topics and a period of time. Distributors
+//! that share a secret must hand out the same keys.
 
 use serde_json::{Value, json};
 use tidings::code::SealPolicy;

@@ -1,4 +1,8 @@
-//! `invitations` and `exports`: the two formats that are JSON.
+//! Runs the test vectors for the protocol's two JSON formats.
+//!
+//! `invitations.json` checks reading an *invitation*, which holds what a client needs to join a
+//! private namespace of topics. `exports.json` checks verifying an *export*, a file of signed
+//! publications.
 
 use serde_json::{Value, json};
 use tidings::keyring::KeyPeriod;

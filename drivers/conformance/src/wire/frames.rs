@@ -1,4 +1,5 @@
-//! `frames`: splitting a byte stream into frames, and decoding each body.
+//! Runs the test vectors in `frames.json`, which check how the library splits a connection's bytes
+//! into *frames*, the protocol's messages, and decodes each of them.
 
 use serde_json::{Value, json};
 use tidings::LinkError;

@@ -1,4 +1,6 @@
-//! `grants`: grants and their chains.
+//! Runs the test vectors in `grants.json`, which check the verification of *grants*: signed
+//! permissions to fetch the keys of encrypted topics. A grant can be passed on, so the vectors
+//! include chains of them.
 
 use serde_json::{Value, json};
 use tidings::WallMs;

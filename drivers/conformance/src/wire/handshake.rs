@@ -1,4 +1,8 @@
-//! `handshake`: a real [`Link`] plays one side and receives the other side's frames.
+//! Runs the test vectors in `handshake.json`, which check the handshake in which both ends of a
+//! connection prove their keys.
+//!
+//! A real [`Link`] plays one side, either the one that dials or the one that answers, and receives
+//! the other side's frames from the vector.
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha384};

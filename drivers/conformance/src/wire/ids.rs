@@ -1,4 +1,6 @@
-//! `ids`: realm, node and key ids, their text form, and the TLS exporter's inputs.
+//! Runs the test vectors in `ids.json`, which check how the ids of realms (namespaces of topics),
+//! nodes and keys are derived, and how they are read from text. They also check the inputs of the
+//! TLS exporter, which binds the protocol's handshake to its TLS session.
 
 use serde_json::{Value, json};
 use tidings::crypto::Profile;

@@ -1,4 +1,6 @@
-//! `keys`: requests for group keys, their answers, and a member's keyring over time.
+//! Runs the test vectors in `keys.json`, which check how a client gets the keys of encrypted
+//! topics. They cover the encoding of its requests, the validation of the answers, and when its
+//! *keyring* asks for keys and drops them as time passes.
 
 use serde_json::{Value, json};
 use tidings::code::{SealPolicy, UnopenedReason};

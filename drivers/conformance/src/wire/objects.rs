@@ -1,4 +1,8 @@
-//! `objects`, `publications` and `rfc/rfc8032`: signatures and the objects that carry them.
+//! Runs the test vectors that check signatures.
+//!
+//! `rfc/rfc8032.json` has the published Ed25519 tests. `objects.json` covers the *signed object*,
+//! an envelope with a key, the signed bytes and their signature. `publications.json` covers the
+//! publications that travel in that envelope.
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha384};

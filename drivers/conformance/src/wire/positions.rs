@@ -1,4 +1,6 @@
-//! `positions` and `packed_positions`: the encoding of committed positions.
+//! Runs the test vectors in `positions.json` and `packed_positions.json`, which check the two
+//! encodings in which a subscriber saves how far it has read, so that it can resume after a
+//! restart.
 
 use serde_json::{Value, json};
 use tidings::wire::Positions;

@@ -1,4 +1,6 @@
-//! `records`: verification, storage keys and precedence.
+//! Runs the test vectors in `records.json`, which check *records*, the signed statements about who
+//! is a member. They cover whether a record is valid, under which lookup key it is stored, and
+//! which of two records replaces the other.
 
 use serde_json::{Value, json};
 use tidings::WallMs;

@@ -1,4 +1,6 @@
-//! `runs`: the frames for which a run stands, and the verdict on each of their publications.
+//! Runs the test vectors in `runs.json`, which check the *run frame*: one frame that packs several
+//! frames of the same type to save bytes. It must expand to exactly those frames, and only the
+//! genuine publications in them may verify.
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};

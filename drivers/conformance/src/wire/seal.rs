@@ -1,4 +1,6 @@
-//! `seal` and `seal_limits`: sealing and opening payloads, and sealed publications.
+//! Runs the test vectors in `seal.json` and `seal_limits.json`, which check the end-to-end
+//! encryption of payloads, alone and inside publications. To *seal* is to encrypt, and to *open* is
+//! to decrypt.
 
 use serde_json::{Value, json};
 use tidings::crypto::{PeriodKey, Profile, Seal, SealContext, Subkey};

@@ -1,4 +1,6 @@
-//! `topics`: topics, filters, matching, and five-segment names.
+//! Runs the test vectors in `topics.json`, which check which topics and filters are valid and which
+//! of them match, and those in `names.json`, which check parsing and building structured topic
+//! names of five segments.
 
 use serde_json::{Value, json};
 use tidings::topic::{self, NameFault, Tier, TopicName};
