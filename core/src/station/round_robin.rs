@@ -1,8 +1,9 @@
-//! The order in which the subscriptions of one link send their frames.
+//! The queue in which the subscriptions of one connection take turns to send, so that a long replay
+//! to one of them cannot starve the others.
 //!
-//! `poll_transmit` lets the first subscription write, and then moves it to the back or removes it,
-//! so a long replay cannot starve the others. `Cursor::queued` keeps a subscription from being
-//! added twice.
+//! When the connection can take output, the station lets the first subscription write, and then
+//! moves it to the back or removes it. The queue does not check for duplicates, because the flag
+//! `Cursor::queued` in each subscription's state keeps it from being added twice.
 
 use alloc::collections::VecDeque;
 

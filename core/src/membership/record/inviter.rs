@@ -1,8 +1,10 @@
-//! The permission that lets a member sign *passes*, with which non-members can read for a short
-//! time (WIRE.md section 16.1).
+//! The permission that lets a member give non-members, such as web pages, read access for a short
+//! time (WIRE.md section 16.1). Such a member is an *inviter*, and what it signs for each of them
+//! is a *pass*.
 //!
-//! It is a part of the member's *term*, the signed record of its membership, and limits the topic
-//! filters that the member may pass on.
+//! The permission sets two limits. It lists the topic filters within which the holder of a pass may
+//! subscribe, and it names the one *group* of encrypted topics whose keys the holder may get. It is
+//! stored in the inviter's *term*, the signed record of its membership.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -1,8 +1,9 @@
-//! Chooses the next block of epochs that a publisher reserves.
+//! Keeps a restarted publisher from reusing the numbers of an earlier run, because subscribers
+//! would drop its new publications as copies.
 //!
-//! An *epoch* is a number near the wall time that tells a publisher's runs apart. If two runs used
-//! the same one, subscribers would drop new publications as copies. So the blocks never overlap
-//! among the runs and processes of one key.
+//! Each publication carries an *epoch*, a number near the wall time that tells the publisher's runs
+//! apart. A publisher reserves epochs in blocks, and this file chooses the next block, so that the
+//! blocks never overlap among the runs and processes of one key.
 
 use crate::WallMs;
 

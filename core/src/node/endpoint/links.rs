@@ -1,5 +1,5 @@
-//! The part of an `Endpoint` that connects to stations: it has the driver dial their addresses,
-//! times the dials and starts TLS.
+//! Connects an `Endpoint`, a complete client without I/O, to its stations (servers). It has the
+//! driver dial their addresses, times the dials and starts TLS.
 //!
 //! It wraps the *pump*, which is the client with its link buffers. It also holds the request to
 //! store *epochs*, the numbers that tell a publisher's runs apart. This part is all that C and

@@ -1,10 +1,11 @@
-//! Queues *submissions*, the publications passed to `Endpoint::submit`, while the client lacks
-//! encryption keys, room or a stored epoch (the number that tells its runs apart).
+//! Lets `Endpoint::submit` accept a publication without blocking, even if the client cannot send it
+//! yet. Such a *submission* waits in a short queue here.
 //!
-//! A driver's `submit` blocks for those, which a caller inside its own loop cannot do. So a short
-//! queue waits in its place, by the same rules. Submissions reach the client in order, and each
-//! gets exactly one result. A full queue refuses the call, and a wait that is over fails its
-//! submission.
+//! The client may lack encryption keys, room or a stored *epoch*, the number that tells its runs
+//! apart. A driver's `submit` blocks until it has those, which a caller inside its own event loop
+//! cannot do. The queue waits in its place, by the same rules. Submissions reach the client in
+//! order, and each gets exactly one result. A full queue refuses the call, and a submission fails
+//! when its wait runs out.
 
 use alloc::collections::VecDeque;
 

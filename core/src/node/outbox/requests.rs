@@ -1,7 +1,7 @@
-//! What a [`Sender`](super::Sender) asks of its store.
+//! The requests with which a [`Sender`](super::Sender) reads and changes the *outbox*, the store in
+//! which a publisher's messages wait on disk until a station (server) accepts them.
 //!
-//! The store is the *outbox*, in which a publisher's messages wait on disk until a station accepts
-//! them. It has one queue of messages, or *rows*, for each topic. The sender does no I/O, so the
+//! The store has one queue of messages, or *rows*, for each topic. The sender does no I/O, so the
 //! driver carries out each `Request`, and passes the `Answer` back before it gets the next.
 
 use alloc::collections::BTreeMap;

@@ -1,12 +1,11 @@
-//! Decides when the sender of a publisher's disk queue (*outbox*) makes a tally, and keeps the
-//! queued messages (*facts*) from overtaking it.
+//! Decides when a publisher that sends from a queue on disk adds a *tally*: a signed list of the
+//! sequence numbers that it has sent, with which a subscriber proves that it has missed nothing.
 //!
-//! A tally is a signed list of the sequence numbers that a publisher has sent, with which a reader
-//! proves that it has missed nothing. That proof starts at the first tally that the reader gets, so
-//! the reader must get every fact that later tallies list. When a tally is due, the sender
-//! therefore stops loading facts until its *window*, the messages that it has in memory, is empty.
-//! It then has the store make the tally, and loads facts again only when the tally has left the
-//! window too.
+//! That proof starts at the first tally that the subscriber gets, so the subscriber must get every
+//! message (*fact*) that later tallies list. No queued fact may therefore overtake a tally. When
+//! one is due, the sender stops loading facts until its *window*, the messages that it has in
+//! memory, is empty. It then has the store make the tally, and loads facts again only when the
+//! tally has left the window too.
 //!
 //! If another process has the store's lock, this one leaves the tally to it. If the store fails,
 //! facts flow for `FAILURE_PAUSE` before the next attempt.

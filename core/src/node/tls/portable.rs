@@ -1,8 +1,8 @@
-//! A rustls provider for clients, on the RustCrypto crates that the core links.
+//! Supplies rustls with the cryptography for a TLS client in pure Rust, from the RustCrypto crates
+//! that the core links anyway.
 //!
-//! It needs no C compiler, and serves targets that AWS-LC does not build for.
-//! It implements no primitive, and needs only
-//! `core`, `alloc` and a backend of `getrandom`.
+//! This provider needs no C compiler, and so serves targets that AWS-LC does not build for. It
+//! implements no primitive itself, and needs only `core`, `alloc` and a backend of `getrandom`.
 
 mod exchange;
 mod hash;

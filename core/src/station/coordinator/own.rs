@@ -1,9 +1,9 @@
-//! Publications that the station signs itself.
+//! Lets a program that embeds a station (server) publish through it directly, without a client or a
+//! connection.
 //!
-//! A program that embeds a station can publish through it without a client or a link. The station
-//! numbers and signs the publication, and passes it to `admit`. Access rules do not apply, and the
-//! call does not wait for slow readers. If the log must first store earlier entries, the call fails
-//! with `WouldBlock`.
+//! The station numbers and signs the publication itself, and then routes it like any other. Access
+//! rules do not apply, and the call does not wait for slow subscribers. If the log must first store
+//! earlier entries, the call fails with `WouldBlock`.
 
 use alloc::vec::Vec;
 

@@ -1,7 +1,8 @@
-//! A list of subscriptions in the order of their arrival, from which any one leaves cheaply.
+//! The list of the subscriptions to one topic filter at a station (server), in the order of their
+//! arrival. Removing one is cheap, even if many subscribers disconnect at once.
 //!
-//! `Realms` keeps one for each filter. It gives every subscription a rising *arrival* number, by
-//! which the list finds it again.
+//! The station's routing table, `Realms`, keeps one list for each filter. It gives every
+//! subscription a rising *arrival* number, by which the list finds it again.
 
 use alloc::vec::Vec;
 

@@ -1,5 +1,5 @@
-//! Splits an entry's bytes into parts, so that the store can omit those that repeat the previous
-//! entry.
+//! Saves disk space by splitting a stored publication into parts, such as its topic and its
+//! signature, so that the store can omit those that repeat the previous publication.
 //!
 //! The store of a kept (persistent) log packs consecutive entries into one row, and omits each part
 //! that equals that of the previous entry. The store does not know the wire format, so it calls
