@@ -6,6 +6,7 @@ use tidings::code::{GapReason, UnopenedReason};
 use tidings::internal::checker::{Checker, Entry, Fact, Journal, Seen, World, violations};
 use tidings::latest::Change;
 use tidings::testbed::{Host, Testbed};
+use tidings::wire::{LanePosition, Positions};
 use tidings::{
     Delivery, Duration, Instant, Item, Notice, Now, Publish, RealmId, Sources, Subscribe,
     SubscriptionId, WallMs,
@@ -387,6 +388,29 @@ fn a_late_fact_needs_a_passed_number_or_a_greater_epoch() {
         broken_rules(&fact, fact.published_at(), entries, vec![(reader, item)])
     };
     assert_eq!((rules(false), rules(true)), (vec![], vec![3]));
+}
+
+#[test]
+fn a_fact_may_be_late_if_the_resumed_position_has_joined_after_it() {
+    let (Site { reader, .. }, fact, request) = short_lived();
+    let rules = |topic: &str| {
+        let joined = LanePosition {
+            publisher: fact.publisher(),
+            topic: topic.into(),
+            epoch: fact.epoch().unwrap(),
+            seq: fact.seq(),
+            untold: vec![(1, fact.seq())],
+        };
+        let position = Positions::new(vec![joined], Vec::new()).encode();
+        let request = request.clone().resume_from(&position).unwrap();
+        let item = Seen::Fact {
+            fact: Fact::of(&fact),
+            is_late: true,
+        };
+        let entries = vec![Entry::Subscribed(reader, request.into())];
+        broken_rules(&fact, fact.published_at(), entries, vec![(reader, item)])
+    };
+    assert_eq!((rules(TOPIC), rules("demo/acme/other")), (vec![], vec![3]));
 }
 
 #[test]

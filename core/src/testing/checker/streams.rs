@@ -234,7 +234,7 @@ impl<'a> Walk<'a> {
     fn check_late(&mut self, at: Moment, fact: &Fact) {
         let progress = self.progress(&fact.of);
         progress.covered.push((fact.seq, fact.seq));
-        if fact.seq <= progress.passed {
+        if fact.seq <= progress.passed || self.has_joined_after(fact) {
             return;
         }
         // The reader knows a greater epoch even while it holds that epoch's facts back. It has also
@@ -255,6 +255,17 @@ impl<'a> Walk<'a> {
                 " marked late, although nothing later came before it",
             );
         }
+    }
+
+    /// Whether the resumed position has joined the sequence after `fact`. It does so as soon as the
+    /// first fact is queued, even if the application never takes that one.
+    fn has_joined_after(&self, fact: &Fact) -> bool {
+        let mut lanes = self.request.resume.iter().flat_map(|it| it.lanes());
+        lanes.any(|lane| {
+            (lane.publisher, &*lane.topic, lane.epoch)
+                == (fact.of.publisher, &*fact.of.topic, fact.of.epoch)
+                && matches!(lane.untold[..], [(1, last), ..] if fact.seq <= last)
+        })
     }
 
     /// Rules 3 and 4 for a fact that is not late.
