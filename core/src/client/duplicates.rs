@@ -94,6 +94,11 @@ pub(super) struct Duplicates {
     batcher: Option<NodeId>,
     /// The latest `published_at` of any remembered publication.
     newest: WallMs,
+    /// The latest expiry of any remembered publication.
+    last_expiry: WallMs,
+    /// Publications that expire before this time may have left the table. It lies ahead of the wall
+    /// clock only after that was set back.
+    expired_before: WallMs,
     /// Whether the previous new publication was wanted. If so, the next one is hashed before it is
     /// parsed, which keeps copies cheap. Otherwise only matching publications are hashed.
     pub(super) hash_first: bool,
@@ -114,6 +119,8 @@ impl Duplicates {
             batched: 0,
             batcher: None,
             newest: WallMs::new(0),
+            last_expiry: WallMs::new(0),
+            expired_before: WallMs::new(0),
             hash_first: false,
             warning: FillWarning::default(),
         }
@@ -211,6 +218,8 @@ impl Duplicates {
             false => self.sequences.tag(now, SequenceKey::of(fact), offer.until),
         };
         fact.offer.copy_possible = self.may_be_evicted(tag, fact);
+        self.note_expiry(now);
+        fact.may_have_expired = offer.until < self.expired_before;
         let entry = NewEntry {
             id: &fingerprint.salt.id(&fingerprint.hash),
             signature,
@@ -255,7 +264,16 @@ impl Duplicates {
                 .push_back((now.mono.saturating_add(BURST_TIME), entry));
         }
         self.newest = self.newest.max(fact.delivery.published_at());
+        self.last_expiry = self.last_expiry.max(offer.until);
         true
+    }
+
+    /// A clock that is far ahead expires only what the table has, and so casts no doubt on later
+    /// publications.
+    #[inline]
+    fn note_expiry(&mut self, now: Now) {
+        let bound = now.wall.min(self.last_expiry.saturating_add(1));
+        self.expired_before = self.expired_before.max(bound);
     }
 
     #[inline]
@@ -305,6 +323,7 @@ impl Duplicates {
     }
 
     pub(super) fn sweep(&mut self, now: Now, budget: usize) {
+        self.note_expiry(now);
         self.dedup.sweep(now, budget);
         self.sequences.sweep(now);
         if !self.is_full_of_fleet()

@@ -671,6 +671,17 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
         }
     }
 
+    /// Whether the lane has delivered a fact with this number, so that another is a repeat.
+    pub(crate) fn has_delivered(&self, epoch: u64, seq: u64) -> bool {
+        match self.config.mode {
+            Mode::LatestOnly => self.latest.current() == Some((epoch, seq)),
+            _ => self.index_of(epoch).is_some_and(|index| {
+                let order = &self.orders[index];
+                order.is_covered(seq) && order.history().is_delivered(seq)
+            }),
+        }
+    }
+
     /// Counts a conflict that the caller found after `poll`. Returns `false` if there is no room.
     #[must_use]
     pub(crate) fn add_conflict(&mut self, now: Now, epoch: u64, seq: u64) -> bool {

@@ -1,7 +1,7 @@
 //! At each client limit, the caller gets a refusal or the reader gets a notice. The tests of
 //! groups, sources and idle lanes cover their own limits.
 
-use tidings::{ClientConfig, ClientLimits, Publish, Refusal, Verification};
+use tidings::{ClientConfig, ClientLimits, Now, Publish, Refusal, Verification};
 
 use crate::common::{Fact, Node, at, open, realm, signer};
 
@@ -149,6 +149,22 @@ fn a_copy_of_an_evicted_entry_is_no_conflict() {
     assert_eq!(node.words(), ["1", "2", "3", "4", "5", "6"]);
     node.seq(at(2), 1, 5);
     node.time(at(20_000));
+    assert_eq!(node.words(), Vec::<String>::new());
+}
+
+#[test]
+fn a_copy_that_expired_before_the_clock_was_set_back_is_no_conflict() {
+    let mut limits = ClientLimits::default();
+    limits.recent_facts = 2;
+    let mut node = Node::with(ClientConfig::new(signer(1)).limits(limits), 1, open());
+    for seq in 1..=4 {
+        node.seq(at(1), 0, seq);
+    }
+    assert_eq!(node.words(), ["1", "2", "3", "4"]);
+    node.time(at(2_000_000));
+    let back = |millis| Now::new(at(2_000_000 + millis).mono, at(millis).wall);
+    node.seq(back(1), 0, 1);
+    node.time(back(2000));
     assert_eq!(node.words(), Vec::<String>::new());
 }
 

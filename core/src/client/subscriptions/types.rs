@@ -207,6 +207,8 @@ pub(crate) struct Fact {
     pub(crate) deadline: WallMs,
     /// Whether the fact is the last value of its topic.
     pub(crate) is_last: bool,
+    /// Whether the duplicate table may have forgotten the fact before the wall clock was set back.
+    pub(crate) may_have_expired: bool,
 }
 
 impl Fact {
@@ -226,6 +228,7 @@ impl Fact {
             scope: None,
             deadline: delivery.expires_at(),
             is_last: false,
+            may_have_expired: false,
             delivery,
         }
     }
