@@ -96,8 +96,10 @@ impl ActiveLane {
             self.machine
                 .handle_date(epoch, fact.delivery.published_at());
             if self.machine.may_have_taken(epoch, seq) {
-                let is_copy = fact.may_have_expired && self.machine.has_delivered(epoch, seq);
-                repeat = repeats.judge(fact).or(is_copy.then_some(Repeat::Copy));
+                repeat = repeats.judge(fact).or_else(|| {
+                    let is_copy = fact.may_have_expired && self.machine.has_delivered(epoch, seq);
+                    is_copy.then_some(Repeat::Copy)
+                });
             }
         }
         let knowledge = Knowledge {
