@@ -130,6 +130,26 @@ fn the_last_fact_of_an_earlier_run_is_no_conflict_in_any_mode() {
     }
 }
 
+#[test]
+fn a_twin_of_the_last_fact_before_a_restart_is_no_conflict_in_any_mode() {
+    for mode in [Mode::Ordered, Mode::LatestOnly, Mode::AsArrives] {
+        let mut node = Node::new(1, open().mode(mode));
+        let fact = |epoch, millis| Fact {
+            epoch: Some(epoch),
+            published_at: at(millis).wall,
+            ttl_ms: Some(1000),
+            ..Fact::numbered(1)
+        };
+        node.fact(at(0), 0, fact(EPOCH, 0));
+        node.fact(at(1), 0, fact(EPOCH + 1, 1));
+        assert_eq!(node.words(), ["1", "restarted", "1"], "{mode:?}");
+        node.time(at(302_000));
+        node.fact(at(302_000), 0, fact(EPOCH, 302_000));
+        node.time(at(315_000));
+        assert_eq!(node.words(), Vec::<String>::new(), "{mode:?}");
+    }
+}
+
 /// The gap between two numbers a peer chose was built as a list, until memory ran out; another
 /// subtraction went below zero.
 #[test]
