@@ -3,7 +3,7 @@
 
 use tidings::{ClientConfig, ClientLimits, Now, Publish, Refusal, Verification};
 
-use crate::common::{Fact, Node, at, open, realm, signer};
+use crate::common::{EPOCH, Fact, Node, at, open, realm, signer};
 
 fn config(change: fn(&mut ClientLimits)) -> ClientConfig {
     let mut limits = ClientLimits::default();
@@ -133,6 +133,37 @@ fn a_fact_that_found_no_room_is_delivered_when_another_station_brings_it() {
     );
     node.seq(at(20_001), 1, 9);
     assert_eq!(node.words(), ["*9"]);
+}
+
+#[test]
+fn a_drop_stays_reported_if_its_copy_is_not_delivered_either() {
+    let mut limits = ClientLimits::default();
+    (limits.dedup_entries, limits.lane_epochs) = (16, 2);
+    limits.order_max_buffer = 8;
+    let mut node = Node::with(ClientConfig::new(signer(1)).limits(limits), 1, open());
+    let mut send = |epoch, one, numbers: std::ops::RangeInclusive<u64>| {
+        for seq in numbers {
+            let fact = Fact::numbered(seq);
+            node.fact(at(1), 0, Fact { epoch, one, ..fact });
+        }
+    };
+    // Anycasts and facts that wait fill the table, so it has no room for the numbers 4 to 9.
+    send(Some(EPOCH + 2), true, 101..=102);
+    send(Some(EPOCH + 1), false, 201..=205);
+    send(Some(EPOCH), false, 2..=13);
+    // A fact without an epoch makes the lane forget which of those numbers are missing.
+    send(None, false, 1..=1);
+    send(Some(EPOCH), false, 6..=10);
+    node.time(at(20_000));
+    let words = node.words();
+    let is_delivered = |seq| words.contains(&format!("*{seq}"));
+    let missing = (2..=13).filter(|seq| !is_delivered(*seq)).count();
+    let dropped = words.iter().filter(|word| word.starts_with("dropped"));
+    assert_eq!(
+        Vec::from_iter(dropped),
+        [&format!("dropped dedup_full {missing}")],
+        "{words:?}"
+    );
 }
 
 #[test]

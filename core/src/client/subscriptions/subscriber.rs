@@ -168,6 +168,10 @@ impl Subscriber {
         if let Some(holes) = holes.filter(|_| !matches!(result, OfferResult::Busy(_))) {
             holes.remove(&fact.delivery);
         }
+        // A lane can take a fact for a copy although the first was dropped. That drop stands.
+        if !matches!(result, OfferResult::Duplicate(_) | OfferResult::Busy(_)) {
+            self.stream.drops.settle(fact.id);
+        }
         match result {
             // The lane reports a conflict itself.
             OfferResult::Taken | OfferResult::Conflict(_) => {}
@@ -186,7 +190,6 @@ impl Subscriber {
                 return false;
             }
         }
-        self.stream.drops.settle(fact.id);
         let Shared {
             crowding, limits, ..
         } = &*cx.shared;
