@@ -126,6 +126,7 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
     let mut harness = Harness::new(Subject::Client(Box::new(client)), style, setup, asked);
     harness.promise = Some(promise);
     harness.max_bytes = (max_bytes, 0);
+    harness.books.dedup_entries = limits.dedup_entries;
     harness.credits.window = Some(window);
     let mut all = Subscriptions::new();
     if setup.guarded {

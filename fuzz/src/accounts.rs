@@ -109,6 +109,8 @@ pub struct Books {
     pub roomy: bool,
     /// Whether a client has too few digests to tell every conflict from a copy.
     pub forgets_digests: bool,
+    /// The size of a client's table of recent publications.
+    pub dedup_entries: usize,
     /// Whether the station reads an external or a kept log, which loses entries without counting.
     pub has_log: bool,
     /// Whether that log may hold a live publication several times.
@@ -124,7 +126,8 @@ pub struct Books {
     objects: Lookup<Vec<u8>, PublicationHash>,
     /// Every publication accepted so far, by the exclusive reader that judges its copies.
     known: BTreeSet<(Option<usize>, PublicationHash)>,
-    numbers: BTreeSet<Number>,
+    /// Each number, with the earliest expiry of its publications.
+    numbers: BTreeMap<Number, WallMs>,
     /// The greatest wall time passed to the machine.
     pub latest: WallMs,
     wired: [BTreeMap<u64, LinkSubscription>; LINKS],
@@ -156,7 +159,8 @@ impl Books {
                 || sent.seal.is_some()
                 || self.trust.covering(sent.topic).is_some();
             if is_vague || is_passed {
-                next.pass(sent, if is_vague { 1 } else { sent.seq });
+                let covers_earlier = is_vague || reader.was_resynced(sent);
+                next.pass(sent, if covers_earlier { 1 } else { sent.seq });
             }
         }
         next
@@ -169,6 +173,7 @@ impl Books {
             at_once: before.at_once,
             roomy: before.roomy,
             forgets_digests: before.forgets_digests,
+            dedup_entries: before.dedup_entries,
             forged: before.forged,
             genuine: before.genuine,
             lanes: before.lanes,
@@ -318,8 +323,13 @@ impl Books {
         let is_new = self.known.insert((scope, sent.hash));
         // A reader of history recognises the copy of an expired publication by its number alone.
         let number = (scope, sent.publisher, sent.topic, sent.epoch, sent.seq);
-        let is_compared = now.wall <= sent.until && !self.forgets_digests;
-        let is_new = (self.numbers.insert(number) || is_compared) && is_new;
+        let first = self.numbers.get(&number).copied();
+        let earliest = first.map_or(sent.until, |until| until.min(sent.until));
+        self.numbers.insert(number, earliest);
+        // A client keeps no digest of a publication without an epoch.
+        let compared_until = sent.epoch.map_or(earliest, |_| sent.until);
+        let is_compared = now.wall <= compared_until && !self.forgets_digests;
+        let is_new = (first.is_none() || is_compared) && is_new;
         if !is_new || !is_due || sent.one || topic::is_system(sent.topic) {
             return;
         }
@@ -327,6 +337,7 @@ impl Books {
             // A `latest_only` lane does not count an overtaken publication that it may not deliver.
             let is_moot =
                 reader.mode == Mode::LatestOnly && sent.ttl_ms.is_some() && now.wall > sent.until;
+            let is_moot = is_moot || reader.has_left_behind(&sent, &self.genuine);
             let is_owed = reader.wants(&sent) && !is_moot && !reader.has_passed(&sent);
             if reader.scope(index) == scope && is_owed {
                 reader.expected.push((sent, now.mono.as_micros()));
@@ -508,7 +519,13 @@ impl Books {
                     assert!(is_owed, "`CaughtUp` was not owed");
                     reader.is_caught_up = true;
                 }
-                Notice::Resynced { of } if self.roomy => self.lanes.check_resynced(of),
+                Notice::Resynced { of } => {
+                    if self.roomy {
+                        self.lanes.check_resynced(of);
+                    }
+                    let all = (of.publisher, of.topic.clone(), of.epoch, 1, u64::MAX);
+                    reader.resynced.push(all);
+                }
                 Notice::Ended { .. } => reader.ended = true,
                 _ => {}
             },
@@ -538,6 +555,17 @@ impl Books {
             let told = unopened.get_mut(&sent.name());
             if let Some(told) = told.filter(|told| **told > 0) {
                 *told -= 1;
+                continue;
+            }
+            // Once a publisher has filled its share of the table, only a lane recognises a copy. It
+            // can err where it guesses the epoch, or has reported that it forgot the sequence.
+            let may_evict = self.known.len() > self.dedup_entries / 2;
+            if may_evict && (sent.epoch.is_none() || reader.was_resynced(sent)) {
+                continue;
+            }
+            // If the first payload of a number stays sealed, a possible twin is a copy of it.
+            let mut firsts = self.genuine.values().filter(|it| it.may_be_twin_of(sent));
+            if firsts.any(|first| reader.unopened.contains_key(&first.name())) {
                 continue;
             }
             let why = match self.trust.misses(reader, sent, *at) {

@@ -52,7 +52,12 @@ impl Sent {
 
     /// Whether both sign one payload under one number, with lifetimes that do not overlap.
     pub fn is_twin_of(&self, other: &Self) -> bool {
-        let fact = |of: &Self| (of.publisher, of.topic, of.epoch, of.seq, of.payload);
+        self.payload == other.payload && self.may_be_twin_of(other)
+    }
+
+    /// Whether only their payloads can show that they are not twins.
+    pub fn may_be_twin_of(&self, other: &Self) -> bool {
+        let fact = |of: &Self| (of.publisher, of.topic, of.epoch, of.seq);
         // The validity period exceeds the lifetime by the tolerated skew at each end.
         let precedes = |one: &Self, next: &Self| {
             one.until.saturating_sub(SKEW_MS) < next.from.saturating_add(SKEW_MS)

@@ -535,6 +535,7 @@ impl<'a> Harness<'a> {
 
     /// Drains all output.
     pub fn drain(&mut self) {
+        let mut was_quiet = false;
         loop {
             let mut moved = false;
             for at in 0..LINKS {
@@ -555,9 +556,12 @@ impl<'a> Harness<'a> {
             for at in 0..LINKS {
                 moved |= self.read_on(at);
             }
-            if !moved {
+            // A read that takes nothing can still admit parked publications, and so cause output.
+            let is_paused = |wire: &PeerLink| wire.intake != Intake::Open;
+            if !moved && (was_quiet || !self.links.iter().flatten().any(is_paused)) {
                 break;
             }
+            was_quiet = !moved;
         }
         self.drains += 1;
         if self.setup.thorough || self.drains.is_multiple_of(16) {

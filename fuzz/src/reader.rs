@@ -34,6 +34,8 @@ pub struct Reader {
     pub overdue: BTreeSet<PublicationHash>,
     /// The numbers that the position of an earlier run may cover. `None` in the first run.
     pub passed: Option<Vec<Range>>,
+    /// The sequences that it may have forgotten, and then continued at a later number.
+    pub resynced: Vec<Range>,
     pub unopened: BTreeMap<Name, usize>,
     /// Publications that notices count without naming them.
     pub counted: u64,
@@ -59,6 +61,7 @@ impl Reader {
             skipped: Vec::new(),
             overdue: BTreeSet::new(),
             passed: None,
+            resynced: Vec::new(),
             unopened: BTreeMap::new(),
             counted: 0,
             is_caught_up: false,
@@ -111,6 +114,20 @@ impl Reader {
         self.is_there()
             && topic::matches(self.filter, sent.topic)
             && self.from.is_none_or(|from| from == sent.publisher)
+    }
+
+    /// Whether a `latest_only` reader has passed this number, and has had another epoch too. It may
+    /// then count the publication as a copy, and not as superseded.
+    pub fn has_left_behind(&self, sent: &Sent, genuine: &BTreeMap<PublicationHash, Sent>) -> bool {
+        let seen = self.seen.iter().map(|hash| &genuine[hash]);
+        let mut lane = seen.filter(|it| (it.publisher, it.topic) == (sent.publisher, sent.topic));
+        self.mode == Mode::LatestOnly
+            && lane.clone().any(|it| it.epoch != sent.epoch)
+            && lane.any(|it| it.epoch == sent.epoch && it.seq >= sent.seq)
+    }
+
+    pub fn was_resynced(&self, sent: &Sent) -> bool {
+        covers(&self.resynced, sent)
     }
 
     pub fn was_skipped(&self, sent: &Sent) -> bool {
