@@ -42,7 +42,12 @@ def check_relay(writer: Path, reader: Path) -> None:
         start_up(scene, reader, "up team")
         scene.run(reader, "invite team carol")
         scene.run(reader, f"pub {member('carol')} -m new")
-        scene.start(writer, replay).expect(stdout=f"{ALL}new\n")
+        # Two publishers have no common order. If the group's key has rotated meanwhile, the
+        # earlier facts wait for theirs, and the new one overtakes them.
+        both = scene.start(writer, replay)
+        before, new, after = both.output().partition("new\n")
+        if not new or before + after != ALL:
+            raise both.failure("did not print the old lines in order, and the new one once")
         scene.start(writer, f"pub {member('revoked')} -m no --wait 1s").expect(EXIT_REFUSED)
 
 
