@@ -60,8 +60,8 @@ struct RunRecord {
     is_stopped: bool,
     /// The number of inputs when its journal was last read.
     read_at: u64,
-    /// How many facts its readers have dropped, with or without a notice so far.
-    drops: u64,
+    /// When its readers have dropped a fact, with or without a notice so far.
+    drops: Vec<Moment>,
 }
 
 /// When something has happened.
@@ -133,7 +133,7 @@ impl Checker {
             node,
             is_stopped: false,
             read_at: self.inputs,
-            drops: 0,
+            drops: Vec::new(),
         });
         Run(self.runs.len() - 1)
     }
@@ -179,7 +179,7 @@ impl Checker {
             Entry::Queued(id, fact) => {
                 readers.update(run, id, |it| it.queued.push((at, facts.add(fact))));
             }
-            Entry::Dropped => self.runs[run.0].drops += 1,
+            Entry::Dropped => self.runs[run.0].drops.push(at),
             Entry::Returned(id, item) => {
                 readers.update(run, id, |it| it.add_returned(at, facts.intern(item)));
             }

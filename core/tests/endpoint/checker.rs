@@ -391,6 +391,27 @@ fn a_late_fact_needs_a_passed_number_or_a_greater_epoch() {
 }
 
 #[test]
+fn a_drop_explains_one_late_fact() {
+    let (Site { reader, .. }, fact, request) = short_lived();
+    let next = Fact {
+        seq: fact.seq() + 1,
+        ..Fact::of(&fact)
+    };
+    let rules = |drops| {
+        let mut entries = vec![
+            Entry::Published(None, next.clone()),
+            Entry::Subscribed(reader, request.clone()),
+        ];
+        entries.extend((0..drops).map(|_| Entry::Dropped));
+        let is_late = true;
+        let items = [Fact::of(&fact), next.clone()].map(|fact| Seen::Fact { fact, is_late });
+        let items = items.map(|item| (reader, item));
+        broken_rules(&fact, fact.published_at(), entries, items.into())
+    };
+    assert_eq!((rules(1), rules(2)), (vec![3], vec![]));
+}
+
+#[test]
 fn a_fact_may_be_late_if_the_resumed_position_has_joined_after_it() {
     let (Site { reader, .. }, fact, request) = short_lived();
     let rules = |topic: &str| {

@@ -42,6 +42,11 @@ fn facts_that_wait_for_their_key_neither_outlive_their_ttl_nor_get_lost() {
     all_pass([66, 99, 248]);
 }
 
+#[test]
+fn a_fact_that_a_wrong_clock_has_dropped_arrives_late_after_the_correction() {
+    all_pass([2329]);
+}
+
 fn all_pass(seeds: impl IntoIterator<Item = u64>) {
     let mut failed = Vec::new();
     for seed in seeds {

@@ -61,6 +61,8 @@ struct Walk<'a> {
     /// How many facts the notices count without naming them, and how many holes have needed that.
     unnamed: u64,
     used: u64,
+    /// How many of the run's drops have explained a late fact.
+    used_drops: usize,
     /// Whether the node's readers may have met more sequences than it remembers.
     may_forget: bool,
     /// Whether the present item is one of an earlier run, which is checked with its own reader.
@@ -73,15 +75,16 @@ impl<'a> Walk<'a> {
         let run = &checker.runs[reader.run.0];
         let counts = reader.notices().map(|(_, notice)| unnamed_count(notice));
         // One `dropped` covers a burst, so it follows the next fact, and a crash can prevent it.
-        let pending = if run.is_stopped { run.drops } else { 0 };
+        let pending = if run.is_stopped { run.drops.len() } else { 0 };
         Self {
             checker,
             reader,
             request,
             arrived: BTreeSet::new(),
             sequences: BTreeMap::new(),
-            unnamed: counts.fold(0, u64::saturating_add).max(pending),
+            unnamed: counts.fold(0, u64::saturating_add).max(pending as u64),
             used: 0,
+            used_drops: 0,
             may_forget: checker.world.memory().is_some_and(|most| {
                 let readers = checker.readers.iter().filter(|it| it.run == reader.run);
                 readers.count() * checker.facts.count_sequences() > most.sequences
@@ -247,7 +250,7 @@ impl<'a> Walk<'a> {
                     || self.unnamed > 0
                     || self.may_pass_over(at, known))
         };
-        if !self.checker.facts.onwards(fact).iter().any(explains) {
+        if !self.checker.facts.onwards(fact).iter().any(explains) && !self.use_drop(at) {
             self.report(
                 3,
                 at,
@@ -255,6 +258,16 @@ impl<'a> Walk<'a> {
                 " marked late, although nothing later came before it",
             );
         }
+    }
+
+    /// "Late facts": the copy of a dropped fact is late, and may take back its notice. Returns
+    /// whether an earlier drop is left to explain one such copy.
+    fn use_drop(&mut self, at: Moment) -> bool {
+        let drops = &self.checker.runs[self.reader.run.0].drops;
+        let next = drops.get(self.used_drops).filter(|_| !self.is_inherited);
+        let is_left = next.is_some_and(|dropped| !at.precedes(*dropped));
+        self.used_drops += usize::from(is_left);
+        is_left
     }
 
     /// Whether the resumed position has joined the sequence after `fact`. It does so as soon as the
