@@ -664,7 +664,7 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
     #[inline]
     pub(crate) fn may_have_taken(&self, epoch: u64, seq: u64) -> bool {
         match self.config.mode {
-            Mode::LatestOnly => self.latest.positions().contains(&Some((epoch, seq))),
+            Mode::LatestOnly => self.latest.is_last_of_epoch(epoch, seq),
             _ => self
                 .index_of(epoch)
                 .is_some_and(|index| self.orders[index].has_number(seq)),
@@ -674,11 +674,10 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
     /// Whether the lane has delivered a fact with this number, so that another is a repeat.
     pub(crate) fn has_delivered(&self, epoch: u64, seq: u64) -> bool {
         match self.config.mode {
-            Mode::LatestOnly => self.latest.positions().contains(&Some((epoch, seq))),
-            _ => self.index_of(epoch).is_some_and(|index| {
-                let order = &self.orders[index];
-                order.is_covered(seq) && order.history().is_delivered(seq)
-            }),
+            Mode::LatestOnly => self.latest.is_last_of_epoch(epoch, seq),
+            _ => self
+                .index_of(epoch)
+                .is_some_and(|index| self.orders[index].history().is_delivered(seq)),
         }
     }
 

@@ -209,6 +209,12 @@ impl LatestFilter {
         [self.current, self.previous, self.replaced]
     }
 
+    /// Whether this is the last number that was delivered in one of those epochs.
+    #[cfg(feature = "alloc")]
+    pub(super) fn is_last_of_epoch(&self, epoch: u64, seq: u64) -> bool {
+        self.positions().contains(&Some((epoch, seq)))
+    }
+
     /// Whether an earlier run has delivered the last fact of this epoch.
     pub(super) fn is_imported(&self, epoch: u64) -> bool {
         let mut known = self.positions().into_iter().zip(self.imported);
