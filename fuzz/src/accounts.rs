@@ -126,6 +126,8 @@ pub struct Books {
     objects: Lookup<Vec<u8>, PublicationHash>,
     /// Every publication accepted so far, by the exclusive reader that judges its copies.
     known: BTreeSet<(Option<usize>, PublicationHash)>,
+    /// The publications that have arrived when a publisher may have filled its share of the table.
+    crowded: BTreeSet<PublicationHash>,
     /// Each number, with the earliest expiry of its publications.
     numbers: BTreeMap<Number, WallMs>,
     /// The greatest wall time passed to the machine.
@@ -333,11 +335,11 @@ impl Books {
         if !is_new || !is_due || sent.one || topic::is_system(sent.topic) {
             return;
         }
+        if self.known.len() > self.dedup_entries / 2 {
+            self.crowded.insert(sent.hash);
+        }
         for (index, reader) in self.readers.iter_mut().enumerate() {
-            // A `latest_only` lane does not count an overtaken publication that it may not deliver.
-            let is_moot =
-                reader.mode == Mode::LatestOnly && sent.ttl_ms.is_some() && now.wall > sent.until;
-            let is_moot = is_moot || reader.has_left_behind(&sent, &self.genuine);
+            let is_moot = reader.is_moot(&sent, now.wall, &self.genuine);
             let is_owed = reader.wants(&sent) && !is_moot && !reader.has_passed(&sent);
             if reader.scope(index) == scope && is_owed {
                 reader.expected.push((sent, now.mono.as_micros()));
@@ -484,6 +486,7 @@ impl Books {
                     self.lanes.check_fact(reader, sent, fact.late(), now);
                 }
                 reader.seen.insert(hash);
+                (reader.epochs).insert((sent.publisher, sent.topic), sent.epoch);
                 self.expiry.handed(index, reader, sent, fact);
                 self.trust.handed(reader, sent, fact, now, self.at_once);
             }
@@ -509,6 +512,8 @@ impl Books {
                     let exact =
                         (self.at_once && self.roomy).then_some((now, self.latest.as_millis()));
                     self.trust.unopened(reader, &sent, *reason, exact);
+                    let number = (of.publisher, of.topic.clone(), of.epoch, *seq, *seq);
+                    reader.sealed.push(number);
                     let told = reader.unopened.entry(name).or_default();
                     *told += 1;
                     let was_over = sent.iter().any(|sent| self.latest > sent.until);
@@ -559,13 +564,19 @@ impl Books {
             }
             // Once a publisher has filled its share of the table, only a lane recognises a copy. It
             // can err where it guesses the epoch, or has reported that it forgot the sequence.
-            let may_evict = self.known.len() > self.dedup_entries / 2;
-            if may_evict && (sent.epoch.is_none() || reader.was_resynced(sent)) {
+            let is_crowded = self.crowded.contains(&sent.hash);
+            if is_crowded && (sent.epoch.is_none() || reader.was_resynced(sent)) {
                 continue;
             }
             // If the first payload of a number stays sealed, a possible twin is a copy of it.
             let mut firsts = self.genuine.values().filter(|it| it.may_be_twin_of(sent));
-            if firsts.any(|first| reader.unopened.contains_key(&first.name())) {
+            if reader.was_unopened(sent)
+                && firsts.any(|first| reader.unopened.contains_key(&first.name()))
+            {
+                continue;
+            }
+            // Twins are one fact, which a notice counts once.
+            if silent.iter().flatten().any(|other| other.is_twin_of(sent)) {
                 continue;
             }
             let why = match self.trust.misses(reader, sent, *at) {

@@ -37,6 +37,10 @@ pub struct Reader {
     /// The sequences that it may have forgotten, and then continued at a later number.
     pub resynced: Vec<Range>,
     pub unopened: BTreeMap<Name, usize>,
+    /// The numbers of those notices, which include the epoch.
+    pub sealed: Vec<Range>,
+    /// The epoch of the last fact of each publisher and topic.
+    pub epochs: BTreeMap<(NodeId, &'static str), Option<u64>>,
     /// Publications that notices count without naming them.
     pub counted: u64,
     pub is_caught_up: bool,
@@ -63,6 +67,8 @@ impl Reader {
             passed: None,
             resynced: Vec::new(),
             unopened: BTreeMap::new(),
+            sealed: Vec::new(),
+            epochs: BTreeMap::new(),
             counted: 0,
             is_caught_up: false,
             ended: false,
@@ -116,18 +122,32 @@ impl Reader {
             && self.from.is_none_or(|from| from == sent.publisher)
     }
 
-    /// Whether a `latest_only` reader has passed this number, and has had another epoch too. It may
-    /// then count the publication as a copy, and not as superseded.
-    pub fn has_left_behind(&self, sent: &Sent, genuine: &BTreeMap<PublicationHash, Sent>) -> bool {
-        let seen = self.seen.iter().map(|hash| &genuine[hash]);
-        let mut lane = seen.filter(|it| (it.publisher, it.topic) == (sent.publisher, sent.topic));
-        self.mode == Mode::LatestOnly
-            && lane.clone().any(|it| it.epoch != sent.epoch)
-            && lane.any(|it| it.epoch == sent.epoch && it.seq >= sent.seq)
+    /// Whether a `latest_only` reader may discard a publication without counting it. Either its
+    /// time to live is over, or it counts as a copy, because the reader has passed its number and
+    /// has then moved to another epoch.
+    pub fn is_moot(
+        &self,
+        sent: &Sent,
+        wall: WallMs,
+        genuine: &BTreeMap<PublicationHash, Sent>,
+    ) -> bool {
+        if self.mode != Mode::LatestOnly {
+            return false;
+        }
+        let sequence = |of: &Sent| (of.publisher, of.topic, of.epoch);
+        let mut seen = self.seen.iter().map(|hash| &genuine[hash]);
+        let is_expired = sent.ttl_ms.is_some() && wall > sent.until;
+        is_expired
+            || self.epochs.get(&(sent.publisher, sent.topic)) != Some(&sent.epoch)
+                && seen.any(|it| sequence(it) == sequence(sent) && it.seq >= sent.seq)
     }
 
     pub fn was_resynced(&self, sent: &Sent) -> bool {
         covers(&self.resynced, sent)
+    }
+
+    pub fn was_unopened(&self, sent: &Sent) -> bool {
+        covers(&self.sealed, sent)
     }
 
     pub fn was_skipped(&self, sent: &Sent) -> bool {
