@@ -181,11 +181,13 @@ fn commit(harness: &mut Harness<'_>, all: &mut Subscriptions, skipped: u8) {
 
 /// Starts a new client, which resumes the readers that have committed.
 fn restart(harness: &mut Harness<'_>, all: &mut Subscriptions) {
-    if all.iter().all(|it| it.saved.is_none()) {
+    let saved = all.iter().filter_map(|it| it.saved.as_ref());
+    let positions = Vec::from_iter(saved.map(|(position, _)| position.clone()));
+    if positions.is_empty() {
         return;
     }
     let setup = harness.setup;
-    harness.restart(|promise, now| client(setup, promise, now));
+    harness.restart(positions, |promise, now| client(setup, promise, now));
     all.retain(|subscription| resume(harness, subscription).is_some());
     connect(harness);
 }

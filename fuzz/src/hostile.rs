@@ -115,8 +115,9 @@ pub struct Harness<'a> {
     wanted: BTreeSet<StationRef>,
     readers: Vec<SubscriptionId>,
     trace: Trace,
-    /// By connection (0: the readers) and id. Empty unless the streams are compared.
-    streams: BTreeMap<(u32, u64), String>,
+    streams: Streams,
+    /// For each restart, the positions that it resumes and the streams until then.
+    restarts: Vec<(Vec<Vec<u8>>, Streams)>,
     /// Connections so far, and which of them the machine ended.
     connections: u32,
     failed: BTreeSet<u32>,
@@ -126,6 +127,9 @@ pub struct Harness<'a> {
     ending: bool,
     drains: u32,
 }
+
+/// By connection (0: the readers) and id. Empty unless the streams are compared.
+type Streams = BTreeMap<(u32, u64), String>;
 
 /// Runs an input. A thorough check runs it twice and compares the results.
 ///
@@ -187,7 +191,8 @@ impl<'a> Harness<'a> {
             wanted: BTreeSet::new(),
             readers: Vec::new(),
             trace: Trace::new(setup.compares_traces()),
-            streams: BTreeMap::new(),
+            streams: Streams::new(),
+            restarts: Vec::new(),
             connections: 0,
             failed: BTreeSet::new(),
             left: BTreeSet::new(),
@@ -205,12 +210,20 @@ impl<'a> Harness<'a> {
 
     /// Compares this eager run with a lazy one, per reader or per link and id. A stream may end
     /// early if its link closed or its reader left.
+    ///
+    /// A client notes checkpoints as its queues run empty, so the lazy run may save an older one.
+    /// The comparison ends at the first restart from different positions.
     pub fn assert_same_streams(&self, lazy: &Self) {
         let none = String::new();
-        let names: BTreeSet<_> = self.streams.keys().chain(lazy.streams.keys()).collect();
+        let mut restarts = self.restarts.iter().zip(&lazy.restarts);
+        let (streams, lazy_streams) = match restarts.find(|(one, other)| one.0 != other.0) {
+            Some((one, other)) => (&one.1, &other.1),
+            None => (&self.streams, &lazy.streams),
+        };
+        let names: BTreeSet<_> = streams.keys().chain(lazy_streams.keys()).collect();
         for name in names {
-            let eager = self.streams.get(name).unwrap_or(&none);
-            let late = lazy.streams.get(name).unwrap_or(&none);
+            let eager = streams.get(name).unwrap_or(&none);
+            let late = lazy_streams.get(name).unwrap_or(&none);
             let ended =
                 lazy.failed.contains(&name.0) || lazy.left.contains(&(name.0, name.1 & !ONES));
             let cut_short = ended && eager.starts_with(late.as_str());
@@ -247,8 +260,13 @@ impl<'a> Harness<'a> {
     }
 
     /// Replaces the client without a warning, as a crash does. The new one has no links or readers.
-    pub fn restart(&mut self, start: impl FnOnce(&mut Promise, Now) -> Client) {
+    pub fn restart(
+        &mut self,
+        positions: Vec<Vec<u8>>,
+        start: impl FnOnce(&mut Promise, Now) -> Client,
+    ) {
         self.drain();
+        self.restarts.push((positions, self.streams.clone()));
         let now = self.now();
         let Some((promise, client)) = self.promise.as_mut().zip(self.under.client()) else {
             return;
