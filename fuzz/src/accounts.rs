@@ -548,17 +548,24 @@ impl Books {
         let (superseded, refused) = (status.superseded, status.source_refused);
         let mut unopened = reader.unopened.clone();
         let mut silent: [Vec<&Sent>; 3] = Default::default();
-        // An unsealed publication has the name of one sealed in period 0, but more excuses.
-        let mut expected: Vec<_> = reader.expected.iter().collect();
-        expected.sort_by_key(|(sent, _)| sent.seal.is_none());
-        for (sent, at) in expected {
+        let excuses = |sent, at| match self.trust.misses(reader, sent, at) {
+            [false, false] => 0,
+            [true, false] => 1,
+            [_, true] => 2,
+        };
+        // One `Unopened` can fit several publications: an unsealed one has the name of one sealed
+        // in period 0, and one without an epoch fits any. Those with the fewest excuses go first.
+        let expected = reader.expected.iter();
+        let mut expected = Vec::from_iter(expected.map(|(sent, at)| (excuses(sent, *at), sent)));
+        expected.sort_by_key(|(why, sent)| (*why, sent.epoch.is_none()));
+        for (why, sent) in expected {
             let mut seen = reader.seen.iter().map(|hash| &self.genuine[hash]);
             let is_delivered = seen.any(|seen| seen.hash == sent.hash || seen.is_twin_of(sent));
             if is_delivered || reader.was_skipped(sent) && !reader.overdue.contains(&sent.hash) {
                 continue;
             }
             let told = unopened.get_mut(&sent.name());
-            if let Some(told) = told.filter(|told| **told > 0) {
+            if let Some(told) = told.filter(|told| **told > 0 && reader.was_unopened(sent)) {
                 *told -= 1;
                 continue;
             }
@@ -579,11 +586,6 @@ impl Books {
             if silent.iter().flatten().any(|other| other.is_twin_of(sent)) {
                 continue;
             }
-            let why = match self.trust.misses(reader, sent, *at) {
-                [false, false] => 0,
-                [true, false] => 1,
-                [_, true] => 2,
-            };
             silent[why].push(sent);
         }
         let (mut missing, mut told) = (0, reader.counted + superseded + status.expired);
