@@ -665,9 +665,10 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
     pub(crate) fn may_have_taken(&self, epoch: u64, seq: u64) -> bool {
         match self.config.mode {
             Mode::LatestOnly => self.latest.is_last_of_epoch(epoch, seq),
-            _ => self
-                .index_of(epoch)
-                .is_some_and(|index| self.orders[index].has_number(seq)),
+            _ => match self.index_of(epoch) {
+                Some(index) => self.orders[index].has_number(seq),
+                None => self.may_have_replaced(epoch),
+            },
         }
     }
 

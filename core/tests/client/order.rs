@@ -114,6 +114,34 @@ fn facts_without_an_epoch_do_not_hide_that_an_earlier_run_is_late() {
 }
 
 #[test]
+fn facts_without_an_epoch_do_not_hide_a_reused_number() {
+    // Each jump begins a guessed epoch, so the lane replaces the earlier run and then forgets it.
+    for guesses in [&[1][..], &[1, 20_001, 40_001]] {
+        let mut node = Node::new(1, open());
+        let stated = [(Some(EPOCH + 1), 1), (Some(EPOCH), 1)];
+        let facts = stated
+            .into_iter()
+            .chain(guesses.iter().map(|seq| (None, *seq)));
+        for (time, (epoch, seq)) in (0..).zip(facts) {
+            let fact = Fact {
+                epoch,
+                ..Fact::numbered(seq)
+            };
+            node.fact(at(1000 * time), 0, fact);
+        }
+        node.time(at(6000));
+        node.words();
+        let other = Fact {
+            value: 99,
+            ..Fact::numbered(1)
+        };
+        node.fact(at(6000), 0, other);
+        node.time(at(8000));
+        assert_eq!(node.words(), ["conflict 1..1 1"], "{guesses:?}");
+    }
+}
+
+#[test]
 fn the_last_fact_of_an_earlier_run_is_no_conflict_in_any_mode() {
     for mode in [Mode::Ordered, Mode::LatestOnly, Mode::AsArrives] {
         let mut node = Node::new(1, open().mode(mode).committing());

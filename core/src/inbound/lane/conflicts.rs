@@ -39,7 +39,7 @@ impl Conflict {
     }
 }
 
-/// The open conflict reports, at most one per tracked epoch.
+/// The open conflict reports, at most one per epoch.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Conflicts([Option<Conflict>; 2]);
 

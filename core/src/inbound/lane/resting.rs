@@ -121,13 +121,17 @@ impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
     /// Whether a fact of `epoch` needs [`follow`](Self::follow) first.
     #[inline]
     pub(crate) fn lacks(&self, epoch: u64) -> bool {
-        // A publisher that also sends without an epoch can make the lane replace one on its own.
-        let is_replaced = epoch <= self.forgotten_epoch || self.replaced_epoch() == Some(epoch);
-        self.config.mode != Mode::LatestOnly && !is_replaced && self.index_of(epoch).is_none()
+        self.config.mode != Mode::LatestOnly
+            && !self.may_have_replaced(epoch)
+            && self.index_of(epoch).is_none()
     }
 
-    fn replaced_epoch(&self) -> Option<u64> {
-        self.replaced.as_ref().map(|(epoch, _)| *epoch)
+    /// Whether the lane may have replaced `epoch` on its own, which it does if the publisher also
+    /// sends without an epoch.
+    #[inline]
+    pub(super) fn may_have_replaced(&self, epoch: u64) -> bool {
+        let replaced = self.replaced.as_ref();
+        epoch <= self.forgotten_epoch || replaced.is_some_and(|replaced| replaced.0 == epoch)
     }
 
     /// Starts to track an epoch that the lane lacks, and returns the one that has made way.
