@@ -63,7 +63,9 @@ FIFTH = Release("0.1.4", "97fef204")
 SIXTH = Release("0.1.5", "7b137460")
 # This one added presence, a station's saved quotas and terms, and the saves of an upload.
 SEVENTH = Release("0.1.6", "730b78ff")
-RELEASES = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH]
+# This one added the wrapped position of an `Endpoint`.
+EIGHTH = Release("0.1.7", "031c48e8")
+RELEASES = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH]
 
 
 def build_commands(releases: list[Release]) -> None:
