@@ -17,6 +17,9 @@ pub(super) struct NodeDriver {
     /// timer of its client, although a `Wait` asks for one every 5 s.
     pub(super) has_only_timers: bool,
     pub(super) positions: BTreeMap<SubscriptionId, Vec<u8>>,
+    /// Whether the node's disk is slow or fails. Its requests then go to `unstored`.
+    pub(super) has_disk_fault: bool,
+    pub(super) unstored: Vec<Store>,
     epoch: u64,
     /// `None` while the node is stopped.
     pub(super) endpoint: Option<Endpoint>,
@@ -35,6 +38,7 @@ impl NodeDriver {
     pub(super) fn stop(&mut self) {
         self.endpoint = None;
         self.sockets.clear();
+        self.unstored.clear();
         self.is_finished = false;
     }
 
@@ -47,8 +51,8 @@ impl NodeDriver {
         wires: &mut Wires,
         steps: &mut Vec<Step<'static>>,
     ) -> Option<Instant> {
-        let endpoint = self.endpoint.as_mut()?;
         while !self.is_finished {
+            let endpoint = self.endpoint.as_mut()?;
             match endpoint.poll(now) {
                 Step::Close(station) => {
                     if let Some(socket) = self.sockets.remove(&station) {
@@ -63,18 +67,8 @@ impl NodeDriver {
                     Ok(socket) => wires.close(socket),
                     Err(reason) => endpoint.failed(now, station, reason),
                 },
-                Step::Store(request) => {
-                    match &request {
-                        Store::Epoch(block) => {
-                            assert!(block.bound() > self.epoch, "the stored epoch falls");
-                            self.epoch = block.bound();
-                        }
-                        Store::Position(reader, position) => {
-                            self.positions.insert(*reader, position.clone());
-                        }
-                    }
-                    endpoint.stored(request);
-                }
+                Step::Store(request) if self.has_disk_fault => self.unstored.push(request),
+                Step::Store(request) => self.store(request),
                 Step::Wait(wait) => {
                     let (deadline, may_read) = (wait.deadline, wait.may_read.to_vec());
                     assert!(deadline > now.mono, "the driver would spin");
@@ -105,5 +99,21 @@ impl NodeDriver {
             }
         }
         None
+    }
+
+    /// Carries out a request, and tells the node.
+    pub(super) fn store(&mut self, request: Store) {
+        match &request {
+            Store::Epoch(block) => {
+                assert!(block.bound() > self.epoch, "the stored epoch falls");
+                self.epoch = block.bound();
+            }
+            Store::Position(reader, position) => {
+                self.positions.insert(*reader, position.clone());
+            }
+        }
+        if let Some(endpoint) = &mut self.endpoint {
+            endpoint.stored(request);
+        }
     }
 }
