@@ -126,6 +126,13 @@ impl Entropy {
         }
     }
 
+    /// Lets the test bed tell whether two runs start with the same pool.
+    #[cfg(feature = "testbed")]
+    pub(crate) fn fingerprint(&self) -> [u8; 32] {
+        let hash = Sha256::new().chain_update(b"fingerprint");
+        hash.chain_update(self.pool).finalize().into()
+    }
+
     /// Tops the pool up from its source, if an endpoint or one of our drivers has given it one.
     #[cfg(feature = "alloc")]
     pub(crate) fn refresh(&mut self) {

@@ -4,8 +4,12 @@
 
 use alloc::boxed::Box;
 use alloc::string::{String, ToString};
+#[cfg(feature = "testbed")]
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
+#[cfg(feature = "testbed")]
+use core::sync::atomic::AtomicUsize;
 
 use crate::base::rng::RandomSource;
 use crate::crypto::SecretKey;
@@ -84,6 +88,9 @@ pub struct Settings {
     pub(super) resolver: Option<Box<dyn Resolve>>,
     /// Whether the driver can answer who the members are.
     pub(super) knows_members: bool,
+    /// The counter of a `DriverLog`, if the test bed audits the driver.
+    #[cfg(feature = "testbed")]
+    pub(crate) observations: Option<Arc<AtomicUsize>>,
 }
 
 impl Settings {
@@ -117,6 +124,8 @@ impl Settings {
             forwards_questions: false,
             resolver: None,
             knows_members: false,
+            #[cfg(feature = "testbed")]
+            observations: None,
         }
     }
 

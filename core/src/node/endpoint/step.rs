@@ -74,8 +74,9 @@ pub enum Store {
     /// The greatest epoch that the key may use. Submissions wait until it is stored.
     Epoch(Reservation),
     /// A reader's position, for [`resume_from`](crate::Subscribe::resume_from) in the next run.
-    /// Store it under the reader's [filter](Endpoint::filter_of). The bytes name their realm and
-    /// filter too, so a reader that they do not cover starts with a gap.
+    /// Store it under a name that you give to this reader alone, because two readers may have one
+    /// filter. The bytes name their realm and filter, so a reader that they do not cover starts
+    /// with a gap.
     Position(SubscriptionId, Vec<u8>),
 }
 

@@ -93,6 +93,9 @@ pub struct Pump {
     pub(super) ready: BTreeSet<SubscriptionId>,
     /// The subscriptions whose items stay in their queues.
     pub(super) held: BTreeSet<SubscriptionId>,
+    /// Set by the test bed, to give an application one item at a time.
+    #[cfg(feature = "testbed")]
+    pub(crate) holds_all_items: bool,
     pub(super) may_read: Vec<StationRef>,
     pub(super) wants_write: Vec<StationRef>,
 }
@@ -106,6 +109,8 @@ impl Pump {
             transports: Vec::new(),
             ready: BTreeSet::new(),
             held: BTreeSet::new(),
+            #[cfg(feature = "testbed")]
+            holds_all_items: false,
             may_read: Vec::new(),
             wants_write: Vec::new(),
         }

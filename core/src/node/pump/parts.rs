@@ -304,6 +304,10 @@ impl Pump {
     }
 
     fn next_item(&mut self) -> Option<(SubscriptionId, Item)> {
+        #[cfg(feature = "testbed")]
+        if self.holds_all_items {
+            return None;
+        }
         loop {
             let id = *self.ready.difference(&self.held).next()?;
             match self.client.poll_item(id) {
