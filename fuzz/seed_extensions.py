@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 VECTORS = Path(__file__).resolve().parent.parent / "vectors"
-sys.path.append(str(VECTORS))
+sys.path.extend(map(str, VECTORS.glob("python/*")))
 
 from cast import Who
 from model_cbor import Refused, enc, walk

@@ -8,6 +8,8 @@ import json
 import sys
 from pathlib import Path
 
+sys.path[:0] = map(str, Path(__file__).resolve().parent.glob("python/*"))
+
 import properties
 import sabotage
 from model import FAMILIES, judge

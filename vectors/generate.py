@@ -1,6 +1,11 @@
 #!/usr/bin/env python3
 """Writes every family of vectors, and the worked bytes of WIRE.md section 14. Running it twice changes nothing."""
 
+import sys
+from pathlib import Path
+
+sys.path[:0] = map(str, Path(__file__).resolve().parent.glob("python/*"))
+
 import gen_backlog
 import gen_batches
 import gen_calls

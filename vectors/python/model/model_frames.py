@@ -18,7 +18,7 @@ from model_wire import (
     node_id,
 )
 
-HERE = Path(__file__).resolve().parent
+HERE = Path(__file__).resolve().parents[2]
 
 
 # Section 10: the closed sets, as WIRE.md's own tables say them.

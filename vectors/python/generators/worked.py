@@ -16,7 +16,7 @@ from gen_handshake import BINDING, Talk
 from model_cbor import enc, head, walk
 from model_wire import key_id, signed_bytes
 
-WIRE = Path(__file__).resolve().parent / "WIRE.md"
+WIRE = Path(__file__).resolve().parents[2] / "WIRE.md"
 BEGIN, END = "<!-- begin worked -->\n", "<!-- end worked -->\n"
 WIDTH = 46  # column at which what the bytes mean begins
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from model import judge
 
-HERE = Path(__file__).resolve().parent
+HERE = Path(__file__).resolve().parents[2]
 
 
 class Family:
