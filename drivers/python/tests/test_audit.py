@@ -19,7 +19,6 @@ REPLAY = {"sources": "open", "since": "start", "until_now": True}
 @pytest.mark.usefixtures("team")
 def test_the_recipe_runs_as_it_is_printed():
     page = (ROOT / "docs/audit.md").read_text()
-    page = page.replace("2027-02-01T00:00:00Z", "2h").replace("2027-03-01T00:00:00Z", "1h")
     blocks = re.findall(r"^```(sh|python)\n(.*?)^```", page, re.DOTALL | re.MULTILINE)
     runners = {"sh": ["sh", "-ec"], "python": [sys.executable, "-c"]}
     runs = [
