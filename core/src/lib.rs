@@ -131,6 +131,8 @@ mod client;
 mod compat;
 pub mod crypto;
 pub mod inbound;
+#[cfg(feature = "alloc")]
+mod journal;
 pub mod link;
 #[cfg(all(doc, feature = "alloc"))]
 pub mod manual;

@@ -90,7 +90,7 @@ pub struct ClientConfig {
     pub(crate) frames: FrameObserver,
     /// The run under which the client keeps a journal, if it keeps one.
     #[cfg(feature = "testbed")]
-    pub(crate) journal: Option<crate::testing::checker::Run>,
+    pub(crate) journal: Option<crate::journal::Run>,
 }
 
 impl ClientConfig {
@@ -148,7 +148,10 @@ impl ClientConfig {
     }
 
     /// Resends each publication for up to `duration`, until a station accepts it or refuses it for
-    /// good. A publication's time to live also ends its resending. Default: no resending.
+    /// good. Default: no resending.
+    ///
+    /// A `duration` above an hour is cut to one hour. A publication's time to live also ends its
+    /// resending, and that is ten minutes unless you set it. For longer outages, use an outbox.
     ///
     /// A lost link, a missing answer and a transient refusal such as `draining` are then not final.
     /// The client resends the oldest publication of a topic first, and before any new one.

@@ -67,9 +67,10 @@ use crate::base::time::{Duration, Instant, Now};
 use crate::client::subscriptions::Subscriptions;
 use crate::code::{CloseReason, DiagnosticCode, EndReason};
 use crate::inbound::verdicts::LookupId;
-use crate::link::connection::Ending;
 #[cfg(feature = "testbed")]
-use crate::testing::checker::Journal;
+use crate::journal::Journal;
+use crate::journal::record;
+use crate::link::connection::Ending;
 use crate::{AskId, GroupId, LinkId, NodeId, PublisherId, StationRef, SubscriptionId, Ticket};
 
 /// The maximum number of timers that one call of `handle_timeout` handles.
@@ -201,15 +202,14 @@ impl Client {
         if let Err(reason) = self.check_subscribe(&request) {
             return Err(Refused { reason, request });
         }
-        #[cfg(feature = "testbed")]
-        let copy = self.copy_for_journal(&request);
+        record!(self, let copy = request.clone().into());
         let first_notice = request.first_notice(now.wall);
         if let Some(saved) = &mut request.resume {
             saved.read_at(now.wall);
         }
         let id = self.add_subscription(request);
-        #[cfg(feature = "testbed")]
-        self.note_subscribed(id, copy);
+        record!(self, copy.map(|it| Entry::Subscribed(id, it)));
+        record!(self, self.shared_acceptance(id));
         if let Some(notice) = first_notice {
             self.with_subscriptions(|all, host| all.notify_at_once(host, id, notice));
         }
@@ -286,8 +286,7 @@ impl Client {
         let item = self.with_subscriptions(|all, host| all.poll_item(host, subscription));
         self.handle_taken(subscription, item.is_none());
         let item = item?;
-        #[cfg(feature = "testbed")]
-        self.note_item(subscription, &item);
+        record!(self, Entry::returned(subscription, &item));
         if self.subscriptions.get(subscription).is_none() {
             self.upstream.forget(subscription);
             self.admission.forget(subscription);
@@ -339,8 +338,8 @@ impl Client {
         last: Option<&Delivery>,
     ) -> Result<Vec<u8>, Misuse> {
         let position = self.with_subscriptions(|all, host| all.commit(host, id, last))?;
-        #[cfg(feature = "testbed")]
-        self.note_commit(id, &position);
+        record!(self, Entry::Committed(id));
+        record!(self, Entry::Position(id, position.clone()));
         Ok(position)
     }
 
@@ -479,8 +478,7 @@ impl Client {
 
     /// Returns the next action for the driver.
     pub fn poll_action(&mut self) -> Option<Action> {
-        #[cfg(feature = "testbed")]
-        self.note_next_action();
+        record!(self, self.next_outcome());
         self.actions.pop_front()
     }
 

@@ -56,10 +56,16 @@ pub(super) struct SendContext<'a> {
     pub(super) links: &'a mut dyn PublishSink,
     pub(super) actions: &'a mut Actions,
     #[cfg(feature = "testbed")]
-    pub(super) journal: &'a mut crate::testing::checker::Journal,
+    pub(super) journal: &'a mut crate::journal::Journal,
 }
 
 impl SendContext<'_> {
+    /// The time and the node's journal, for `record!`.
+    #[cfg(feature = "testbed")]
+    fn journal(&mut self) -> (Now, &mut crate::journal::Journal) {
+        (self.now, self.journal)
+    }
+
     /// Queues a publication on a link.
     #[inline]
     fn send(&mut self, link: LinkId, ticket: Ticket, unsettled: &Unsettled) {

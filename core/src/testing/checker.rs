@@ -29,12 +29,12 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-pub use self::facts::Fact;
 use self::facts::Facts;
-pub use self::journal::{Entry, Journal, Run, Seen, State, keep_journal, take_journal};
+pub use self::journal::{State, keep_journal, take_journal};
 use self::readers::Readers;
 use self::views::Views;
 pub use self::world::{Fault, FaultId, World};
+pub use crate::journal::{Entry, Fact, Journal, Run, Seen};
 use crate::{Client, NodeId, Now, SubscriptionId, WallMs};
 
 /// The difference between clocks that the promise tolerates, in milliseconds.
@@ -174,11 +174,14 @@ impl Checker {
         match entry {
             Entry::Published(ticket, fact) => facts.publish(at, fact, ticket.map(|it| (run, it))),
             Entry::Settled(ticket, is_accepted) => facts.settle(at, (run, ticket), is_accepted),
-            Entry::Subscribed(id, request) => readers.subscribe(&self.runs, run, id, *request),
+            Entry::Subscribed(id, request) => {
+                readers.subscribe(&self.runs, (run, id), at, *request);
+            }
             Entry::Accepted(id) => readers.update(run, id, |it| it.accept(at)),
             Entry::Queued(id, fact) => {
                 readers.update(run, id, |it| it.queued.push((at, facts.add(fact))));
             }
+            Entry::Discarded(..) | Entry::Unverified(..) => {}
             Entry::Dropped => self.runs[run.0].drops.push(at),
             Entry::Returned(id, item) => {
                 readers.update(run, id, |it| it.add_returned(at, facts.intern(item)));

@@ -22,11 +22,10 @@ use crate::client::subscriptions::types::Host;
 use crate::client::types::{Salt, UpstreamId};
 use crate::client::upstream::{Renewal, Sender, Target, UpstreamEvent};
 use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
+use crate::journal::record;
 use crate::link::connection::{Ending, NextFrame, OpenRun, has_jumped, slept};
 use crate::link::dialler::DIAL_UNANSWERED;
 use crate::link::wait::LinkClock;
-#[cfg(feature = "testbed")]
-use crate::testing::checker::Entry;
 use crate::wire::{self, Event, Frame, Object, Proof};
 use crate::{LinkId, StationRef, SubscriptionId};
 
@@ -77,8 +76,7 @@ impl Client {
         };
         let result = call(&mut self.subscriptions, &mut host);
         while let Some(ended) = self.subscriptions.poll_ended() {
-            #[cfg(feature = "testbed")]
-            self.note(|| Some(Entry::Ended(ended)));
+            record!(self, Entry::Ended(ended));
             self.detach(ended);
         }
         result
@@ -417,8 +415,7 @@ impl Client {
             UpstreamEvent::Accepted(offset) => {
                 for id in readers {
                     self.subscriptions.handle_accepted(self.now, id, offset);
-                    #[cfg(feature = "testbed")]
-                    self.note(|| Some(Entry::Accepted(id)));
+                    record!(self, Entry::Accepted(id));
                 }
             }
             UpstreamEvent::Refused {

@@ -19,9 +19,10 @@ use crate::client::types::{Actions, LaneRef, StationOffset};
 use crate::client::upstream::Upstream;
 use crate::client::views::Views;
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
-use crate::rules::patience::Delay;
 #[cfg(feature = "testbed")]
-use crate::testing::checker::{Entry, Fact, Journal};
+use crate::journal::Journal;
+use crate::journal::record;
+use crate::rules::patience::Delay;
 use crate::{GroupId, SubscriptionId};
 
 pub(super) struct ClientHost<'a> {
@@ -69,15 +70,12 @@ impl Host for ClientHost<'_> {
     }
 
     #[cfg(feature = "testbed")]
-    fn note_queued(&mut self, id: SubscriptionId, fact: &Delivery) {
-        self.journal.write(self.now, || {
-            fact.has_ttl.then(|| Entry::Queued(id, Fact::of(fact)))
-        });
+    fn journal(&mut self) -> (Now, &mut Journal) {
+        (self.now, self.journal)
     }
 
     fn count_drop(&mut self, reason: DropReason) {
-        #[cfg(feature = "testbed")]
-        self.journal.write(self.now, || Some(Entry::Dropped));
+        record!(self, Entry::Dropped);
         self.report(DiagnosticCode::FactsDropped, reason.text());
     }
 

@@ -11,8 +11,7 @@ use alloc::vec::Vec;
 use core::task::Poll;
 
 use super::Client;
-#[cfg(feature = "testbed")]
-use crate::testing::checker::Entry;
+use crate::journal::record;
 use crate::{Misuse, NotAccepted, Publish, SubscriptionId};
 
 impl Client {
@@ -20,16 +19,14 @@ impl Client {
     #[inline]
     pub(crate) fn mark_committed(&mut self, id: SubscriptionId) -> Result<(), Misuse> {
         self.subscriptions.mark_committed(id)?;
-        #[cfg(feature = "testbed")]
-        self.note(|| Some(Entry::Committed(id)));
+        record!(self, Entry::Committed(id));
         Ok(())
     }
 
     /// Encodes the positions of the last `mark_committed`.
     pub(crate) fn committed(&mut self, id: SubscriptionId) -> Result<Vec<u8>, Misuse> {
         let position = self.with_subscriptions(|all, host| all.committed(host, id))?;
-        #[cfg(feature = "testbed")]
-        self.note(|| Some(Entry::Position(id, position.clone())));
+        record!(self, Entry::Position(id, position.clone()));
         Ok(position)
     }
 

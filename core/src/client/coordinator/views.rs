@@ -12,9 +12,8 @@ use core::mem;
 use super::Client;
 use super::credit::MAX_WINDOW;
 use crate::code::{EndReason, UnopenedReason};
+use crate::journal::record;
 use crate::latest::{Change, Reading, Refused, Surroundings, View, ViewId};
-#[cfg(feature = "testbed")]
-use crate::testing::checker::Entry;
 use crate::{
     Action, Delivery, GroupId, Item, LinkId, NodeId, Now, Ready, RealmId, Refusal, Sources, Start,
     Subscribe, SubscriptionId, WallMs, soonest,
@@ -43,8 +42,7 @@ impl Client {
         self.check_subscribe(&request)?;
         self.views.opened += 1;
         let id = ViewId(self.views.opened);
-        #[cfg(feature = "testbed")]
-        self.note(|| Some(Entry::ViewOpened(id, request.clone().into())));
+        record!(self, Entry::ViewOpened(id, request.clone().into()));
         let view = View::new(id, request, &self.config.limits);
         self.views.open.push(view);
         self.update_views();
@@ -60,8 +58,7 @@ impl Client {
     pub fn poll_change(&mut self, id: ViewId) -> Option<Change> {
         let view = self.views.open.iter_mut().find(|view| view.id == id)?;
         let change = view.poll_change()?;
-        #[cfg(feature = "testbed")]
-        self.note(|| Some(Entry::ViewChanged(id, change.clone())));
+        record!(self, Entry::ViewChanged(id, change.clone()));
         Some(change)
     }
 

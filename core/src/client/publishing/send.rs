@@ -21,6 +21,7 @@ use crate::base::time::{Now, WallMs};
 use crate::client::config::{Batches, ClientConfig};
 use crate::client::types::LinkLoad;
 use crate::crypto::{Seal, SealError, Subkey};
+use crate::journal::record;
 use crate::rules::resend;
 use crate::rules::sequences::SequenceNumber;
 use crate::wire::{Body, DEFAULT_MAX_FRAME, Draft, MAX_HEAD, Route};
@@ -83,8 +84,7 @@ impl Publishing {
             unsettled.audience = Audience::Flush(self.submissions.add());
         }
         let ticket = self.send(cx, unsettled, departure);
-        #[cfg(feature = "testbed")]
-        self.note_published(cx, Some(ticket), request, number);
+        record!(cx, self.published(cx.now, Some(ticket), request, number));
         Ok(ticket)
     }
 
@@ -175,29 +175,23 @@ impl Publishing {
             unsettled.audience = Audience::Nobody;
             let departure = self.departure(cx, number.epoch);
             self.send(cx, unsettled, departure);
-            #[cfg(feature = "testbed")]
-            self.note_published(cx, None, request, number);
+            record!(cx, self.published(cx.now, None, request, number));
         } else {
             self.announcements_dropped += 1;
         }
     }
 
+    /// The journal's entry for a publication that has got its number.
     #[cfg(feature = "testbed")]
-    fn note_published(
+    fn published(
         &self,
-        cx: &mut SendContext<'_>,
+        now: Now,
         ticket: Option<Ticket>,
         request: &Publish,
         number: SequenceNumber,
-    ) {
-        use crate::testing::checker::{Entry, Fact};
-        let (now, place) = (cx.now, (self.node, number.epoch, number.seq));
-        cx.journal.write(now, || {
-            Some(Entry::Published(
-                ticket,
-                Fact::requested(now, request, place),
-            ))
-        });
+    ) -> crate::journal::Entry {
+        use crate::journal::{Entry, Fact};
+        Entry::Published(ticket, Fact::requested(now, request, self.node, number))
     }
 
     /// Encodes a publication if it fits the chosen links, and marks its number as used. It is

@@ -21,6 +21,7 @@ use crate::api::request::Subscribe;
 use crate::base::time::{Duration, Instant, WallMs};
 use crate::code::{DropReason, EndReason};
 use crate::inbound::queue::{HeapQueue, OnFull, QueueBounds, QueueItem, Queued};
+use crate::journal::record;
 use crate::{NodeId, SubscriptionId};
 
 /// A reader that leaves its items untouched for this long no longer paces a replay for others.
@@ -158,8 +159,7 @@ impl Stream {
         // This is `None` for an item that does not count as a delivered fact.
         let late = match &item {
             Item::Fact(delivery) => {
-                #[cfg(feature = "testbed")]
-                cx.host.note_queued(self.id, delivery);
+                record!(cx.host, Entry::queued(self.id, delivery));
                 (!delivery.is_conflicting() && !delivery.is_tally()).then(|| delivery.late())
             }
             Item::Notice(notice) => {

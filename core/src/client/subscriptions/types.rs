@@ -27,9 +27,9 @@ pub(crate) trait Host {
     /// A stream that was empty has an item to read.
     fn wake_reader(&mut self, id: SubscriptionId);
 
-    /// A fact enters the queue of a reader.
+    /// The time and the node's journal, for `record!`.
     #[cfg(feature = "testbed")]
-    fn note_queued(&mut self, id: SubscriptionId, fact: &Delivery);
+    fn journal(&mut self) -> (Now, &mut crate::journal::Journal);
 
     /// A fact was dropped for one subscription.
     fn count_drop(&mut self, reason: DropReason);

@@ -5,82 +5,16 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::Index;
 
-use super::journal::{Run, Seen};
 use super::{Moment, SKEW_MS};
 use crate::collections::btree::BTreeMap;
-use crate::{Delivery, NodeId, Notice, Now, Publish, RealmId, SequenceId, Ticket, WallMs};
+pub(super) use crate::journal::Fact;
+use crate::journal::{Run, Seen};
+use crate::{NodeId, Notice, SequenceId, Ticket, WallMs};
 
 const DEFAULT_TTL_MS: u64 = 10 * 60 * 1000;
 
-/// What a publisher has signed. Equal values are copies of one fact.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fact {
-    /// The realm.
-    pub realm: RealmId,
-    /// The sequence. Its epoch is 0 if the fact has none.
-    pub of: SequenceId,
-    /// The number.
-    pub seq: u64,
-    /// The time of publication by the publisher's clock.
-    pub date: WallMs,
-    /// The explicit time to live.
-    pub ttl_ms: Option<u64>,
-    /// Whether it is for one subscriber.
-    pub is_anycast: bool,
-    /// The [`digest`](Self::digest) of the clear payload.
-    pub payload: u64,
-}
-
+/// What the rules ask about a fact.
 impl Fact {
-    /// Describes a delivered fact.
-    pub fn of(delivery: &Delivery) -> Self {
-        let date = delivery.published_at();
-        let life = delivery.expires_at().since(date).unsigned_abs();
-        Self {
-            realm: delivery.realm(),
-            of: SequenceId {
-                publisher: delivery.publisher(),
-                topic: delivery.topic().into(),
-                epoch: delivery.epoch().unwrap_or(0),
-            },
-            seq: delivery.seq(),
-            date,
-            ttl_ms: delivery.has_ttl.then(|| life.saturating_sub(SKEW_MS)),
-            is_anycast: delivery.anycast(),
-            payload: Self::digest(delivery.payload()),
-        }
-    }
-
-    /// Describes what a publisher is to sign, given its id, the epoch and the number.
-    pub(crate) fn requested(
-        now: Now,
-        request: &Publish,
-        (publisher, epoch, seq): (NodeId, u64, u64),
-    ) -> Self {
-        Self {
-            realm: request.realm,
-            of: SequenceId {
-                publisher,
-                topic: request.topic.clone(),
-                epoch,
-            },
-            seq,
-            date: now.wall,
-            ttl_ms: request.ttl_left_ms(now).ok().flatten().map(u64::from),
-            is_anycast: request.one,
-            payload: Self::digest(&request.payload),
-        }
-    }
-
-    /// The FNV-1a hash of some bytes, which tells apart those that differ by accident.
-    pub fn digest(bytes: &[u8]) -> u64 {
-        let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
-        for byte in bytes {
-            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-        }
-        hash
-    }
-
     /// The last time at which a receiver accepts the fact as fresh.
     pub fn expiry(&self) -> WallMs {
         let ttl = self.ttl_ms.unwrap_or(DEFAULT_TTL_MS);

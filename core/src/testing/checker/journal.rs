@@ -1,20 +1,11 @@
-//! What a client writes down for the checker, and what the checker reads from its status.
-//!
-//! A client keeps a journal only with the feature `testbed`, and only if its settings ask for one.
+//! What the checker takes from a client: its journal, and the state that its status shows.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::facts::Fact;
-use crate::latest::{Change, Status, ViewId};
-use crate::{
-    Client, ClientConfig, Item, Notice, Now, Subscribe, SubscriptionId, SubscriptionStatus, Ticket,
-    WallMs,
-};
-
-/// Names the time from one start of a node to its stop.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Run(pub(super) usize);
+pub(super) use crate::journal::Run;
+use crate::journal::{Fact, Journal};
+use crate::latest::{Status, ViewId};
+use crate::{Client, ClientConfig, Notice, SubscriptionId, SubscriptionStatus, WallMs};
 
 /// Makes a client keep a journal.
 pub fn keep_journal(mut config: ClientConfig, run: Run) -> ClientConfig {
@@ -24,96 +15,8 @@ pub fn keep_journal(mut config: ClientConfig, run: Run) -> ClientConfig {
 
 /// Takes what a client has written since the last call.
 pub fn take_journal(client: &mut Client) -> Journal {
-    let journal = client.journal_mut();
+    let (_, journal) = client.journal();
     core::mem::replace(journal, Journal::new(journal.run))
-}
-
-/// The requests, results and items of one client, each with the client's time.
-#[derive(Debug)]
-pub struct Journal {
-    /// `None` if the client keeps no journal.
-    pub run: Option<Run>,
-    /// Oldest first.
-    pub entries: Vec<(Now, Entry)>,
-}
-
-impl Journal {
-    pub(crate) fn new(run: Option<Run>) -> Self {
-        let entries = Vec::new();
-        Self { run, entries }
-    }
-
-    /// Calls `entry` only if the client keeps a journal.
-    #[inline]
-    pub(crate) fn write(&mut self, now: Now, entry: impl FnOnce() -> Option<Entry>) {
-        if self.run.is_some()
-            && let Some(entry) = entry()
-        {
-            self.entries.push((now, entry));
-        }
-    }
-}
-
-/// One event at a client. Entries about a subscription without `Subscribed` concern a view.
-#[derive(Debug)]
-#[non_exhaustive]
-pub enum Entry {
-    /// A station has accepted a subscription.
-    Accepted(SubscriptionId),
-    /// The application has committed the items that were returned so far.
-    Committed(SubscriptionId),
-    /// A subscription has dropped a fact. Its notice may come later.
-    Dropped,
-    /// A subscription has ended. Its queue may still have items.
-    Ended(SubscriptionId),
-    /// The client has encoded the position of the last commit.
-    Position(SubscriptionId, Vec<u8>),
-    /// The client has numbered a publication. An announcement has no ticket.
-    Published(Option<Ticket>, Fact),
-    /// A fact with an explicit time to live has entered a reader's queue.
-    Queued(SubscriptionId, Fact),
-    /// The client has returned an item to its driver.
-    Returned(SubscriptionId, Seen),
-    /// A publication has its outcome, which says whether a station has accepted it.
-    Settled(Ticket, bool),
-    /// The application has subscribed.
-    Subscribed(SubscriptionId, Box<Subscribe>),
-    /// The application has taken a change of a view.
-    ViewChanged(ViewId, Change),
-    /// The application has opened a view.
-    ViewOpened(ViewId, Box<Subscribe>),
-}
-
-/// A copy of an item, without its payload.
-#[derive(Clone, Debug)]
-#[expect(
-    clippy::exhaustive_enums,
-    reason = "the checker must handle every case"
-)]
-pub enum Seen {
-    /// A fact.
-    Fact {
-        /// What its publisher has signed.
-        fact: Fact,
-        /// Whether it is marked late.
-        is_late: bool,
-    },
-    /// A notice.
-    Notice(Box<Notice>),
-}
-
-impl Seen {
-    /// Returns `None` for the tallies and conflicting facts that only a signed export asks for.
-    pub fn of(item: &Item) -> Option<Self> {
-        match item {
-            Item::Fact(fact) if fact.is_tally() || fact.is_conflicting() => None,
-            Item::Fact(fact) => Some(Self::Fact {
-                fact: Fact::of(fact),
-                is_late: fact.late(),
-            }),
-            Item::Notice(notice) => Some(Self::Notice(notice.clone())),
-        }
-    }
 }
 
 /// What a client has at one moment.

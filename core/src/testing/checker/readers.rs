@@ -4,10 +4,10 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::facts::{Fact, FactId, Item};
-use super::journal::Run;
+use super::facts::{FactId, Item};
 use super::{Checker, Moment, RunRecord, Violation};
 use crate::collections::btree::BTreeMap;
+use crate::journal::{Fact, Run};
 use crate::wire::Positions;
 use crate::{NodeId, Notice, Subscribe, SubscriptionId};
 
@@ -26,6 +26,7 @@ pub(super) struct Reader {
     pub(super) request: Option<Subscribe>,
     /// The index of the reader that it resumes, and how many returned items that position covers.
     parent: Option<(usize, usize)>,
+    pub(super) subscribed: Option<Moment>,
     /// When a station first accepted it.
     pub(super) accepted: Option<Moment>,
     /// Whether a station has refused it since the last acceptance.
@@ -138,6 +139,7 @@ impl Readers {
                 id,
                 request: None,
                 parent: None,
+                subscribed: None,
                 accepted: None,
                 is_refused: false,
                 has_ended: false,
@@ -167,13 +169,14 @@ impl Readers {
     pub(super) fn subscribe(
         &mut self,
         runs: &[RunRecord],
-        run: Run,
-        id: SubscriptionId,
+        (run, id): (Run, SubscriptionId),
+        at: Moment,
         request: Subscribe,
     ) {
         let parent = self.find_parent(runs, run, &request);
         let reader = self.find_or_add(run, id);
         (reader.request, reader.parent) = (Some(request), parent);
+        reader.subscribed = Some(at);
     }
 
     /// Finds the last reader of the same node, realm and sources that had the position of

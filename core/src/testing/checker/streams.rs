@@ -7,10 +7,11 @@
 use alloc::format;
 use alloc::vec::Vec;
 
-use super::facts::{Fact, FactId, Item, Known, Number, number};
+use super::facts::{FactId, Item, Known, Number, number};
 use super::readers::{Reader, named_numbers, unnamed_count};
 use super::{Checker, Moment, SKEW_MS, Violation, World};
 use crate::collections::btree::{BTreeMap, BTreeSet};
+use crate::journal::Fact;
 use crate::{Mode, Notice, SequenceId, Subscribe, WallMs};
 
 /// A notice has a lower epoch only if the subscriber has guessed it.

@@ -5,7 +5,8 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt::Write;
 
-use super::facts::{Fact, Known};
+use super::facts::Known;
+use crate::journal::Fact;
 use crate::{Duration, NodeId, RealmId, Sources, Subscribe, WallMs, topic};
 
 /// How long the effects of an outage can outlast it, through backoffs and timeouts.
@@ -163,7 +164,7 @@ impl World {
     }
 
     /// Shows a time as the seconds since the start.
-    pub(super) fn time(&self, date: WallMs) -> String {
+    pub(crate) fn time(&self, date: WallMs) -> String {
         let millis = date.since(self.start).max(0);
         format!("{}.{:03} s", millis / 1000, millis % 1000)
     }

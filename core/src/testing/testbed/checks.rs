@@ -22,7 +22,7 @@ const OVERDUE_MS: u64 = 60_000;
 ///
 /// `Debug` writes the same message as `Display`, because `unwrap` and `main` print that form.
 #[derive(Clone)]
-pub struct CheckError(String);
+pub struct CheckError(pub(super) String);
 
 impl fmt::Display for CheckError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -230,7 +230,7 @@ impl Testbed {
         self.network.watch.end_outages(time, has_ended);
     }
 
-    fn name(&self, host: Host) -> String {
+    pub(super) fn name(&self, host: Host) -> String {
         self.network.watch.checker.world.name(self.id(host))
     }
 }

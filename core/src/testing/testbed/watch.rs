@@ -12,6 +12,8 @@ use crate::{Endpoint, Instant, Item, NodeId, Now, SubscriptionId};
 /// What an outage affects, by which the bed ends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outage {
+    /// The disk of a node or a station is slow, or fails its requests.
+    Disk(Host),
     /// The test has cut or delayed these links.
     Links(Links),
     /// The random fault with this number.

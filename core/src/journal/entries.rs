@@ -1,0 +1,80 @@
+//! A journal, and the kinds of its entries.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use super::items::{Fact, Seen};
+use crate::latest::{Change, ViewId};
+use crate::{Delivery, Item, NodeId, Now, Subscribe, SubscriptionId, Ticket};
+
+/// Names the time from one start of a node to its stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Run(pub(crate) usize);
+
+/// The requests, results and items of one client, each with the client's time.
+#[derive(Debug)]
+pub struct Journal {
+    /// `None` if the client keeps no journal.
+    pub run: Option<Run>,
+    /// Oldest first.
+    pub entries: Vec<(Now, Entry)>,
+}
+
+impl Journal {
+    pub(crate) fn new(run: Option<Run>) -> Self {
+        let entries = Vec::new();
+        Self { run, entries }
+    }
+
+    pub(crate) fn is_kept(&self) -> bool {
+        self.run.is_some()
+    }
+
+    pub(crate) fn write(&mut self, now: Now, entry: impl Into<Option<Entry>>) {
+        self.entries.extend(entry.into().map(|entry| (now, entry)));
+    }
+}
+
+/// One event at a client. Entries about a subscription without `Subscribed` concern a view.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Entry {
+    /// A station has accepted a subscription.
+    Accepted(SubscriptionId),
+    /// The application has committed the items that were returned so far.
+    Committed(SubscriptionId),
+    /// A reader has dropped this verified fact. Its notice may come later.
+    Discarded(SubscriptionId, Fact),
+    /// A subscription has dropped a fact. Its notice may come later.
+    Dropped,
+    /// A subscription has ended. Its queue may still have items.
+    Ended(SubscriptionId),
+    /// The client has encoded the position of the last commit.
+    Position(SubscriptionId, Vec<u8>),
+    /// The client has numbered a publication. An announcement has no ticket.
+    Published(Option<Ticket>, Fact),
+    /// A fact with an explicit time to live has entered a reader's queue.
+    Queued(SubscriptionId, Fact),
+    /// The client has returned an item to its driver.
+    Returned(SubscriptionId, Seen),
+    /// A publication has its outcome, which says whether a station has accepted it.
+    Settled(Ticket, bool),
+    /// The application has subscribed.
+    Subscribed(SubscriptionId, Box<Subscribe>),
+    /// A reader has dropped a publication of this publisher without verifying it.
+    Unverified(SubscriptionId, NodeId),
+    /// The application has taken a change of a view.
+    ViewChanged(ViewId, Change),
+    /// The application has opened a view.
+    ViewOpened(ViewId, Box<Subscribe>),
+}
+
+impl Entry {
+    pub(crate) fn returned(id: SubscriptionId, item: &Item) -> Option<Self> {
+        Some(Self::Returned(id, Seen::of(item)?))
+    }
+
+    pub(crate) fn queued(id: SubscriptionId, fact: &Delivery) -> Option<Self> {
+        fact.has_ttl.then(|| Self::Queued(id, Fact::of(fact)))
+    }
+}
