@@ -3,11 +3,15 @@
 //! A host gets a turn when its deadline is due, when one of its sockets has news, and after the
 //! test has touched it. Turns take no time. When no turn is due, the time can jump to the next one.
 
+pub(super) mod disk_queue;
+mod hidden;
+
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::vec::Vec;
 use core::net::Ipv4Addr;
 
+use self::disk_queue::{DiskFault, DiskQueue};
 use super::clock::{Clock, true_date};
 use super::host::Host;
 use super::node::NodeDriver;
@@ -17,7 +21,7 @@ use super::watch::Watch;
 use super::wires::Wires;
 use crate::collections::btree::BTreeSet;
 use crate::crypto::SecretKey;
-use crate::endpoint::{Address, Settings, Step};
+use crate::endpoint::{Address, Settings, Step, Store};
 use crate::testing::checker::{World, keep_journal};
 use crate::{
     Admission, Duration, Endpoint, Entropy, Instant, KeyId, NodeId, Now, RealmId, Seed, Station,
@@ -53,6 +57,10 @@ struct Machine {
     has_news: bool,
     steps: Vec<Step<'static>>,
     driver: Driver,
+    /// The requests that a node has made while its disk had a fault.
+    stores: DiskQueue<Store>,
+    /// The station that a node dials, unless it dials all of them.
+    only_station: Option<Host>,
 }
 
 #[derive(Debug)]
@@ -75,8 +83,7 @@ impl Network {
             recorded_steps: 0,
         };
         for index in 0..network.setup.stations {
-            let (disk, process) = (Disk::new(&network.setup.kept, index as u8), None);
-            let driver = StationDriver { disk, process };
+            let driver = StationDriver::new(Disk::new(&network.setup, index as u8));
             let station = network.add(None, Driver::Station(Box::new(driver)));
             network.set_name(station, &format!("station {index}"));
             let id = network.id(station);
@@ -113,6 +120,8 @@ impl Network {
             has_news: false,
             steps: Vec::new(),
             driver,
+            stores: DiskQueue::new(),
+            only_station: None,
         });
         Host(self.machines.len() - 1)
     }
@@ -120,7 +129,8 @@ impl Network {
     #[track_caller]
     pub(super) fn settings(&self, node: Host) -> Settings {
         let mut settings = Settings::new(self.key(node));
-        for station in self.stations() {
+        let only = self.machines[node.0].only_station;
+        for station in (self.stations()).filter(|it| only.is_none_or(|only| only == *it)) {
             let address = match self.setup.has_tls {
                 true => Some(Address::tls(self.id(station), "localhost", station.port())),
                 false => Address::local((Ipv4Addr::LOCALHOST, station.port()).into()),
@@ -197,11 +207,24 @@ impl Network {
         let machine = &mut self.machines[host.0];
         match &mut machine.driver {
             Driver::Node(node) => node.stop(),
-            Driver::Station(station) => station.process = None,
+            Driver::Station(station) => station.stop(),
         }
+        machine.stores.clear();
         machine.clock.wake(self.wires.time);
         self.wires.close_all(host);
         self.watch.stop_run(host);
+    }
+
+    fn set_disk_fault(&mut self, host: Host, fault: DiskFault) {
+        let machine = &mut self.machines[host.0];
+        match &mut machine.driver {
+            Driver::Node(node) => {
+                node.has_disk_fault = fault != DiskFault::default();
+                machine.stores.set_fault(fault);
+            }
+            Driver::Station(station) => station.requests.set_fault(fault),
+        }
+        self.touch(host);
     }
 
     #[track_caller]
@@ -270,7 +293,14 @@ impl Network {
         let before = machine.steps.len();
         let deadline = match &mut machine.driver {
             _ if machine.clock.is_suspended() => None,
-            Driver::Node(node) => node.turn(host, now, wires, &mut machine.steps),
+            Driver::Node(node) => {
+                answer_stores(node, &mut machine.stores, now.mono);
+                let deadline = node.turn(host, now, wires, &mut machine.steps);
+                for request in node.unstored.drain(..) {
+                    machine.stores.push(now.mono, request);
+                }
+                soonest(deadline, machine.stores.deadline())
+            }
             Driver::Station(station) => station.turn(now, wires, &mut machine.steps),
         };
         if let Driver::Node(node) = &mut machine.driver
@@ -297,6 +327,15 @@ impl Network {
             self.turns.remove(&(earlier, host));
         }
         self.turns.extend(at.map(|at| (at, host)));
+    }
+}
+
+fn answer_stores(node: &mut NodeDriver, stores: &mut DiskQueue<Store>, now: Instant) {
+    while let Some(due) = stores.pop_due(now) {
+        match &mut node.endpoint {
+            Some(endpoint) if due.fails => endpoint.store_failed(due.request),
+            _ => node.store(due.request),
+        }
     }
 }
 

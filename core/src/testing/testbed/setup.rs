@@ -27,6 +27,7 @@ pub struct Setup {
     pub(super) group: Option<String>,
     pub(super) stations: usize,
     pub(super) kept: BTreeMap<RealmId, Retention>,
+    pub(super) page_entries: Option<u64>,
     pub(super) has_tls: bool,
     pub(super) rules: AccessRules,
     pub(super) configure: Box<dyn Fn(StationConfig) -> StationConfig + Send>,
@@ -39,6 +40,7 @@ impl Setup {
             group: None,
             stations: 1,
             kept: BTreeMap::new(),
+            page_entries: None,
             has_tls: false,
             rules: AccessRules::default(),
             configure: Box::new(|config| config),
@@ -82,6 +84,13 @@ impl Setup {
             ..Retention::default()
         };
         self.kept.insert(RealmId::of_name(realm), retention);
+        self
+    }
+
+    /// Makes the stations' stores examine at most this many entries for one request.
+    #[doc(hidden)]
+    pub fn page_entries(mut self, count: u64) -> Self {
+        self.page_entries = Some(count.max(1));
         self
     }
 

@@ -15,16 +15,22 @@ pub(super) use self::disk::Disk;
 pub(super) use self::transport::Security;
 use self::transport::Transport;
 use super::host::Host;
+use super::network::disk_queue::DiskQueue;
 use super::wires::{Socket, Wires};
 use crate::code::CloseReason;
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::endpoint::Step;
 use crate::pump::LinkIo;
-use crate::{Action, Instant, LinkEvent, LinkId, NodeId, Now, Ready, Station, StationRef, Turn};
+use crate::store::Request;
+use crate::{
+    Action, Instant, LinkEvent, LinkId, NodeId, Now, Ready, RealmId, Station, StationRef, Turn,
+    soonest,
+};
 
 #[derive(Debug)]
 pub(super) struct StationDriver {
     pub(super) disk: Disk,
+    pub(super) requests: DiskQueue<(RealmId, Request)>,
     /// `None` while the station is stopped.
     pub(super) process: Option<Process>,
 }
@@ -53,6 +59,19 @@ struct Connection {
 }
 
 impl StationDriver {
+    pub(super) fn new(disk: Disk) -> Self {
+        Self {
+            disk,
+            requests: DiskQueue::new(),
+            process: None,
+        }
+    }
+
+    pub(super) fn stop(&mut self) {
+        self.process = None;
+        self.requests.clear();
+    }
+
     /// Does all the work that is due, and returns the next deadline. Reports go to `steps`.
     pub(super) fn turn(
         &mut self,
@@ -69,13 +88,17 @@ impl StationDriver {
                 steps.extend(process.act(now, wires, action).map(Step::Other));
             } else if let Some(socket) = process.ready.pop_first() {
                 process.visit(now, wires, socket);
-            } else if !self.disk.serve(&mut process.station, now) && !process.retry_input(now) {
+            } else if !self
+                .disk
+                .serve(&mut process.station, &mut self.requests, now)
+                && !process.retry_input(now)
+            {
                 idle_rounds += 1;
                 continue;
             }
             idle_rounds = 0;
         }
-        process.station.poll_timeout()
+        soonest(process.station.poll_timeout(), self.requests.deadline())
     }
 }
 

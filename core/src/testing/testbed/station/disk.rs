@@ -1,8 +1,10 @@
-//! What a station has stored. Each write succeeds at once.
+//! What a station has stored.
 
 use crate::collections::btree::BTreeMap;
 use crate::record::{Record, RecordSlot};
-use crate::store::{MemoryStore, Retention};
+use crate::store::{Event, MemoryStore, Request, Retention};
+use crate::testbed::Setup;
+use crate::testbed::network::disk_queue::DiskQueue;
 use crate::{Now, RealmId, Station, StationConfig, WallMs};
 
 /// A copy of a station's records and history, from
@@ -22,11 +24,13 @@ pub(in crate::testing::testbed) struct Disk {
 
 impl Disk {
     /// An empty disk. Each station needs its own `seed`, from which its logs get their id.
-    pub(in crate::testing::testbed) fn new(kept: &BTreeMap<RealmId, Retention>, seed: u8) -> Self {
-        let log = |(&realm, &retention)| (realm, (retention, MemoryStore::new(seed)));
+    pub(in crate::testing::testbed) fn new(setup: &Setup, seed: u8) -> Self {
+        let mut store = MemoryStore::new(seed);
+        store.max_work = setup.page_entries.unwrap_or(store.max_work);
+        let log = |(&realm, &retention)| (realm, (retention, store.clone()));
         Self {
             records: BTreeMap::new(),
-            logs: kept.iter().map(log).collect(),
+            logs: setup.kept.iter().map(log).collect(),
         }
     }
 
@@ -39,14 +43,29 @@ impl Disk {
         config.store_records(true).stored_records(records)
     }
 
-    /// Answers the station's requests. Returns whether it had any.
-    pub(super) fn serve(&mut self, station: &mut Station, now: Now) -> bool {
+    /// Takes the station's requests, and answers those that are due. Returns whether it did either.
+    pub(super) fn serve(
+        &mut self,
+        station: &mut Station,
+        requests: &mut DiskQueue<(RealmId, Request)>,
+        now: Now,
+    ) -> bool {
         let mut has_served = false;
-        for (realm, (_, store)) in &mut self.logs {
+        for realm in self.logs.keys() {
             if let Some(request) = station.poll_store(*realm) {
-                station.handle_store(now, *realm, store.serve(request));
+                requests.push(now.mono, (*realm, request));
                 has_served = true;
             }
+        }
+        while let Some(due) = requests.pop_due(now.mono) {
+            let (realm, request) = due.request;
+            let (_, store) = self.logs.get_mut(&realm).expect("the realm is kept");
+            let event = match due.fails {
+                true => failure(store, &request),
+                false => store.serve(request),
+            };
+            station.handle_store(now, realm, event);
+            has_served = true;
         }
         if let Some(writes) = station.poll_record_writes() {
             for slot in &writes.remove {
@@ -58,5 +77,15 @@ impl Disk {
             has_served = true;
         }
         has_served
+    }
+}
+
+fn failure(store: &MemoryStore, request: &Request) -> Event {
+    match request {
+        Request::Commit(_) | Request::CommitWithUsage { .. } => Event::Committed {
+            is_stored: false,
+            extent: store.contents().extent,
+        },
+        Request::Locate(_) | Request::Read(_) => Event::ReadFailed,
     }
 }
