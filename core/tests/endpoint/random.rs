@@ -4,8 +4,13 @@
 //! remaining steps and the violation. `TIDINGS_RANDOM_SEEDS` selects the seeds, as a count such as
 //! `5000` or as a range such as `17..18`.
 
+mod application;
+mod basic;
+mod dice;
+mod limits;
 mod plan;
 mod run;
+mod wide;
 
 use std::ops::Range;
 
@@ -24,34 +29,35 @@ fn seeds() -> Range<u64> {
 
 #[test]
 fn random_runs_keep_the_promise() {
-    all_pass(seeds());
+    all_pass(wide::draw, seeds());
 }
 
 #[test]
 fn views_outlast_a_clock_that_is_behind_and_its_correction() {
-    all_pass([24, 157]);
+    all_pass(basic::draw, [24, 157]);
 }
 
 #[test]
 fn a_view_keeps_its_value_when_it_moves_to_a_station_whose_clock_has_jumped() {
-    all_pass([705]);
+    all_pass(basic::draw, [705]);
 }
 
 #[test]
 fn facts_that_wait_for_their_key_neither_outlive_their_ttl_nor_get_lost() {
-    all_pass([66, 99, 248]);
+    all_pass(basic::draw, [66, 99, 248]);
 }
 
 #[test]
 fn a_fact_that_a_wrong_clock_has_dropped_arrives_late_after_the_correction() {
-    all_pass([2329]);
+    all_pass(basic::draw, [2329]);
 }
 
-fn all_pass(seeds: impl IntoIterator<Item = u64>) {
+fn all_pass(draw: fn(u64) -> Plan, seeds: impl IntoIterator<Item = u64>) {
     let mut failed = Vec::new();
     for seed in seeds {
-        if let Some(failure) = run(&Plan::draw(seed)).into_iter().next() {
-            println!("{}\n", shrink(seed, failure));
+        let plan = draw(seed);
+        if let Some(failure) = run(&plan).into_iter().next() {
+            println!("seed {seed} fails: {}\n", shrink(plan, failure));
             failed.push(seed);
         }
     }
@@ -59,8 +65,7 @@ fn all_pass(seeds: impl IntoIterator<Item = u64>) {
 }
 
 /// Removes steps as long as the run fails in the same way, and describes what is left.
-fn shrink(seed: u64, mut failure: Failure) -> String {
-    let mut plan = Plan::draw(seed);
+fn shrink(mut plan: Plan, mut failure: Failure) -> String {
     let mut size = plan.steps.len().div_ceil(2);
     while size > 0 {
         let mut start = 0;
@@ -70,12 +75,12 @@ fn shrink(seed: u64, mut failure: Failure) -> String {
                 .steps
                 .drain(start..plan.steps.len().min(start + size));
             let mut failures = run(&shorter).into_iter();
-            match failures.find(|it| it.rule == failure.rule) {
+            match failures.find(|it| it.kind == failure.kind) {
                 Some(same) => (plan, failure) = (shorter, same),
                 None => start += size,
             }
         }
         size /= 2;
     }
-    format!("seed {seed} fails: {}\n{plan}", failure.message)
+    format!("{}\n{plan}", failure.message)
 }

@@ -1,42 +1,43 @@
 //! Plays a plan on the bed, with an application on each node, and has the checker judge it.
 
-use tidings::endpoint::Step as NodeStep;
-use tidings::internal::checker::violations;
-use tidings::testbed::{Host, Setup, Testbed};
-use tidings::{
-    Action, Duration, Endpoint, Item, Publish, Ready, RealmId, Sources, Subscribe, SubscriptionId,
-};
+use std::collections::BTreeMap;
 
-use super::plan::{Commits, NEW_FILTERS, NODES, Plan, Realm, Step, TOPICS, Who};
+use tidings::internal::checker::violations;
+use tidings::testbed::{Backup, Host, Setup, Testbed};
+use tidings::{Admission, Duration, Publish, Sources};
+
+use super::application::{Application, realm};
+use super::limits;
+use super::plan::{MEMBERS, Plan, Realm, Step, TOPICS, Wants, Who};
 
 /// A submission can wait five minutes for keys, and five more for a station.
 const SETTLES_WITHIN: Duration = Duration::from_secs(30 * 60);
 
 #[derive(Debug)]
 pub(super) struct Failure {
-    /// `None` if the bed has not settled.
-    pub(super) rule: Option<u8>,
+    pub(super) kind: FailureKind,
     pub(super) message: String,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FailureKind {
+    /// The checker's rule with this number is broken.
+    Rule(u8),
+    /// An application has seen its node do wrong.
+    Mistake,
+    Unsettled,
+}
+
+/// Returns what the first check that fails has found.
 pub(super) fn run(plan: &Plan) -> Vec<Failure> {
     let mut run = Run::new(plan);
-    for step in &plan.steps {
+    for step in plan.steps.iter().chain(&[Step::Check]) {
         run.step(*step);
+        if !run.failures.is_empty() {
+            break;
+        }
     }
-    run.finish();
-    let failure = |rule, message| Failure { rule, message };
-    if let Some(message) = run.wrong_start {
-        return vec![failure(Some(8), message)];
-    }
-    match violations(&run.bed) {
-        Ok(found) => Vec::from_iter(
-            found
-                .iter()
-                .map(|it| failure(Some(it.rule), it.to_string())),
-        ),
-        Err(error) => vec![failure(None, error.to_string())],
-    }
+    run.failures
 }
 
 struct Run<'a> {
@@ -44,12 +45,15 @@ struct Run<'a> {
     plan: &'a Plan,
     /// The nodes come first.
     machines: Vec<Machine>,
+    applications: Vec<Application<'a>>,
+    /// By the index of the station.
+    backups: BTreeMap<usize, Backup>,
+    /// Each fact and each call has its own value.
     values: u32,
-    /// The first reader that has started with a gap although its position covers it, or the
-    /// reverse.
-    wrong_start: Option<String>,
+    failures: Vec<Failure>,
 }
 
+/// The faults of one host.
 struct Machine {
     who: Who,
     host: Host,
@@ -57,280 +61,270 @@ struct Machine {
     is_suspended: bool,
     is_revoked: bool,
     clock_error_s: i64,
-    reader: Option<SubscriptionId>,
-    /// The filter of its latest reader.
-    filter: Option<&'static str>,
-    /// The position from which that reader has resumed, and the filter for which it was stored.
-    resumed: Option<(Vec<u8>, &'static str)>,
 }
 
 impl<'a> Run<'a> {
     fn new(plan: &'a Plan) -> Self {
-        let setup = match plan.realm {
-            Realm::Private(age) => {
-                Setup::private("demo/acme").keep("demo", Duration::from_secs(age))
-            }
-            Realm::Open => Setup::open(),
-        };
-        let mut bed = Testbed::new(setup.stations(plan.stations));
-        let mut hosts = Vec::from_iter((0..NODES).map(|node| match plan.realm {
-            Realm::Private(_) => (Who::Node(node), bed.invite(&format!("node-{node}"))),
-            Realm::Open => (Who::Node(node), bed.add_node()),
-        }));
-        hosts.extend((0..plan.stations).map(|index| (Who::Station(index), bed.station(index))));
-        if plan.realm != Realm::Open {
-            hosts.push((Who::Distributor, bed.distributor()));
-        }
-        let machines = hosts.into_iter().map(|(who, host)| Machine {
+        let mut bed = Testbed::new(setup(plan));
+        let machines = Vec::from_iter(plan.hosts().into_iter().map(|who| Machine {
             who,
-            host,
+            host: match who {
+                Who::Node(node) if is_member(plan, node) => bed.invite(&format!("node-{node}")),
+                Who::Node(_) => bed.add_node(),
+                Who::Station(index) => bed.station(index),
+                Who::Distributor => bed.distributor(),
+            },
             is_stopped: false,
             is_suspended: false,
             is_revoked: false,
             clock_error_s: 0,
-            reader: None,
-            filter: None,
-            resumed: None,
+        }));
+        let listed = Vec::from_iter(machines[..2].iter().map(|it| bed.id(it.host)));
+        let applications = plan.roles.iter().zip(&machines).map(|(role, machine)| {
+            let sources = match role.wants {
+                Wants::Listed => Sources::Nodes(listed.clone()),
+                Wants::Invited if plan.realm.is_private() => Sources::Invited,
+                Wants::Members if plan.realm.is_private() => Sources::Members,
+                _ => Sources::Open,
+            };
+            Application::new(&mut bed, machine.host, role, sources)
         });
         let mut run = Self {
+            applications: applications.collect(),
             bed,
             plan,
-            machines: machines.collect(),
+            machines,
+            backups: BTreeMap::new(),
             values: 0,
-            wrong_start: None,
+            failures: Vec::new(),
         };
-        (0..NODES).for_each(|node| run.start_application(node, None));
         // Every run has something to check, whatever its steps.
-        run.publish(1, TOPICS[0], None);
+        let first = run.fact(TOPICS[0]);
+        run.submit(1, vec![first]);
         run.wait(Duration::from_secs(1), false);
         run
     }
 
-    fn machine(&mut self, who: Who) -> &mut Machine {
-        let machine = self.machines.iter_mut().find(|it| it.who == who);
-        machine.expect("a plan names only its own hosts")
-    }
-
-    fn host(&mut self, who: Who) -> Host {
-        self.machine(who).host
-    }
-
-    /// The host of a node whose application runs.
-    fn awake(&self, node: usize) -> Option<Host> {
-        let machine = &self.machines[node];
-        (!machine.is_stopped && !machine.is_suspended).then_some(machine.host)
-    }
-
     fn step(&mut self, step: Step) {
         match step {
-            Step::Publish(node, topic, ttl) => self.publish(node, topic, ttl),
-            Step::Clear(node, topic) => self.submit(node, Publish::clear(realm(), topic)),
-            Step::Commit(node) => self.commit(node),
-            Step::Hold(node) => self.hold(node, true),
+            Step::Publish(node, topic, ttl) => {
+                let ttl = ttl.map(Duration::from_secs);
+                let request = ttl.into_iter().fold(self.fact(topic), Publish::ttl);
+                self.submit(node, vec![request]);
+            }
+            Step::Burst(node, count, topics) => {
+                let topics = topics.iter().cycle().take(count);
+                let requests = topics.map(|topic| self.fact(topic)).collect();
+                self.submit(node, requests);
+            }
+            Step::Anycast(node, topic) => {
+                let request = self.fact(topic).one();
+                self.submit(node, vec![request]);
+            }
+            Step::Clear(node, topic) => self.submit(node, vec![Publish::clear(realm(), topic)]),
+            Step::Call(node, target, timeout_s) => {
+                let (target, value) = (self.bed.id(self.machines[target].host), self.value());
+                let timeout = Duration::from_secs(timeout_s);
+                self.act(node, |it, bed| it.call(bed, target, value, timeout));
+            }
+            Step::Commit(node) => self.act(node, |it, bed| it.commit(bed)),
+            Step::Hold(node) => self.act(node, |it, bed| it.hold(bed, true)),
+            Step::StopServing(node) => self.act(node, Application::stop_serving),
+            Step::Finish(node) => self.act(node, Application::finish),
             Step::Wait(seconds) => self.wait(Duration::from_secs(seconds), false),
-            Step::Cut(who) => {
-                let host = self.host(who);
-                self.bed.cut(host);
+            Step::Cut(who) => self.bed.cut(self.host(who)),
+            Step::Reset(who) => {
+                self.bed.cut(self.host(who));
+                self.bed.restore(self.host(who));
             }
             Step::CutFrom(who, station) => {
-                let pair = (
-                    self.host(who),
-                    self.bed.station(station % self.plan.stations),
-                );
-                self.bed.cut(pair);
+                let station = self.bed.station(station % self.plan.stations.count);
+                self.bed.cut((self.host(who), station));
             }
-            Step::Delay(who, millis) => {
-                let host = self.host(who);
-                self.bed.delay(host, Duration::from_millis(millis));
-            }
+            Step::Delay(who, ms) => self.bed.delay(self.host(who), Duration::from_millis(ms)),
+            Step::SlowDisk(who, ms) => self.disturb_disk(who, ms, false),
+            Step::FailDisk(who, ms) => self.disturb_disk(who, ms, true),
             Step::Stop(who) => {
                 let machine = self.machine(who);
                 (machine.is_stopped, machine.is_suspended) = (true, false);
-                let host = machine.host;
-                self.bed.stop(host);
+                self.bed.stop(self.host(who));
             }
             Step::Suspend(who) => {
-                let machine = self.machine(who);
-                machine.is_suspended = true;
-                let host = machine.host;
-                self.bed.suspend(host);
+                self.machine(who).is_suspended = true;
+                self.bed.suspend(self.host(who));
             }
             Step::SetClock(who, error) => self.set_clock(who, error),
             Step::Recover(who) => self.recover(who),
             Step::Restart(who) => self.restart(who, None),
             Step::ChangeFilter(node, filter) => self.restart(Who::Node(node), Some(filter)),
+            Step::BackUp(station) => {
+                let backup = self.bed.backup(self.bed.station(station));
+                self.backups.insert(station, backup);
+            }
+            Step::Restore(station) => self.restore(station),
             Step::Revoke(node) => self.revoke(node),
             Step::RandomFaults(Some(seed)) => self.bed.start_faults(seed),
             Step::RandomFaults(None) => self.bed.stop_faults(),
+            Step::Check => self.check(),
         }
         self.wait(Duration::ZERO, false);
     }
 
-    /// Ends all faults, and waits until the bed has settled.
-    fn finish(&mut self) {
+    fn check(&mut self) {
         self.bed.stop_faults();
-        for who in Vec::from_iter(self.machines.iter().map(|it| it.who)) {
+        for who in self.plan.hosts() {
             self.step(Step::Recover(who));
         }
         self.wait(SETTLES_WITHIN, true);
+        let mut fail = |kind, message| self.failures.push(Failure { kind, message });
+        for (node, application) in self.applications.iter().enumerate() {
+            for mistake in &application.mistakes {
+                fail(FailureKind::Mistake, format!("node {node} {mistake}"));
+            }
+            if !application.is_running() {
+                fail(
+                    FailureKind::Unsettled,
+                    format!("node {node} never finishes"),
+                );
+            }
+        }
+        match violations(&self.bed) {
+            Ok(found) => {
+                (found.iter()).for_each(|it| fail(FailureKind::Rule(it.rule), it.to_string()))
+            }
+            Err(error) => fail(FailureKind::Unsettled, error.to_string()),
+        }
     }
 
-    fn publish(&mut self, node: usize, topic: &str, ttl: Option<u64>) {
+    /// Lets time pass, while the applications handle the steps of their nodes.
+    fn wait(&mut self, limit: Duration, until_settled: bool) {
+        let (machines, applications) = (&self.machines, &mut self.applications);
+        self.bed.run_until(limit, |bed| {
+            for (machine, application) in machines.iter().zip(&mut *applications) {
+                if machine.is_awake() {
+                    application.take_steps(bed);
+                }
+            }
+            until_settled && applications.iter().all(Application::is_running) && bed.is_settled()
+        });
+    }
+}
+
+/// The applications.
+impl<'a> Run<'a> {
+    fn value(&mut self) -> u32 {
         self.values += 1;
-        let request = Publish::new(realm(), topic, &self.values).unwrap();
-        match ttl {
-            Some(seconds) => self.submit(node, request.ttl(Duration::from_secs(seconds))),
-            None => self.submit(node, request),
-        }
+        self.values
     }
 
-    /// A revoked node may refuse at once, which the checker learns from its journal.
-    fn submit(&mut self, node: usize, request: Publish) {
-        if let Some(host) = self.awake(node) {
-            _ = self
-                .bed
-                .with(host, |node, now| node.submit_with(now, request));
-        }
+    fn fact(&mut self, topic: &str) -> Publish {
+        Publish::new(realm(), topic, &self.value()).unwrap()
     }
 
-    fn commit(&mut self, node: usize) {
-        if let Some((host, reader)) = self.awake(node).zip(self.machines[node].reader)
-            && self.plan.roles[node].commits != Commits::Never
-        {
-            self.bed.with(host, |node, _| node.commit(reader)).unwrap();
-        }
+    fn submit(&mut self, node: usize, requests: Vec<Publish>) {
+        self.act(node, |it, bed| it.submit(bed, requests));
     }
 
-    fn hold(&mut self, node: usize, hold: bool) {
-        if let Some((host, reader)) = self.awake(node).zip(self.machines[node].reader) {
-            self.bed.with(host, |node, _| node.hold_items(reader, hold));
+    /// Does nothing unless the node's application runs.
+    fn act(&mut self, node: usize, action: impl FnOnce(&mut Application<'a>, &mut Testbed)) {
+        if self.machines[node].is_awake() && self.applications[node].is_running() {
+            action(&mut self.applications[node], &mut self.bed);
         }
+    }
+}
+
+/// Faults.
+impl Run<'_> {
+    fn index(&self, who: Who) -> usize {
+        let index = self.machines.iter().position(|it| it.who == who);
+        index.expect("a plan names only its own hosts")
+    }
+
+    fn machine(&mut self, who: Who) -> &mut Machine {
+        let index = self.index(who);
+        &mut self.machines[index]
+    }
+
+    fn host(&self, who: Who) -> Host {
+        self.machines[self.index(who)].host
+    }
+
+    fn disturb_disk(&mut self, who: Who, delay_ms: u64, fails: bool) {
+        let delay = Duration::from_millis(delay_ms);
+        self.bed.disturb_disk(self.host(who), delay, fails);
     }
 
     fn revoke(&mut self, node: usize) {
         let machine = &mut self.machines[node];
-        if self.plan.realm != Realm::Open && !std::mem::replace(&mut machine.is_revoked, true) {
+        if is_member(self.plan, node) && !std::mem::replace(&mut machine.is_revoked, true) {
             self.bed.revoke(machine.host);
         }
     }
 
     fn set_clock(&mut self, who: Who, error_s: i64) {
-        let machine = self.machine(who);
-        let (host, jump_s) = (machine.host, error_s - machine.clock_error_s);
+        let jump_s = error_s - std::mem::replace(&mut self.machine(who).clock_error_s, error_s);
         if jump_s != 0 {
-            machine.clock_error_s = error_s;
-            self.bed.step_clock(host, 1000 * jump_s);
+            self.bed.step_clock(self.host(who), 1000 * jump_s);
         }
     }
 
     fn recover(&mut self, who: Who) {
         self.set_clock(who, 0);
-        let host = self.host(who);
-        self.bed.restore(host);
+        self.bed.restore(self.host(who));
+        self.disturb_disk(who, 0, false);
         if self.machine(who).is_stopped {
             self.restart(who, None);
         } else if std::mem::take(&mut self.machine(who).is_suspended) {
-            self.bed.wake(host);
+            self.bed.wake(self.host(who));
         }
         if let Who::Node(node) = who {
-            self.hold(node, false);
+            self.applications[node].recover(&mut self.bed);
         }
     }
 
     fn restart(&mut self, who: Who, new_filter: Option<&'static str>) {
-        let machine = self.machine(who);
-        (machine.is_stopped, machine.is_suspended) = (false, false);
-        let host = machine.host;
-        self.bed.restart(host);
-        if let Who::Node(node) = who {
-            self.start_application(node, new_filter);
+        self.machine(who).wake();
+        match who {
+            Who::Node(node) => self.applications[node].restart(&mut self.bed, new_filter),
+            _ => self.bed.restart(self.host(who)),
         }
     }
 
-    /// Opens the node's reader at its stored position, and its view.
-    fn start_application(&mut self, node: usize, new_filter: Option<&'static str>) {
-        let role = self.plan.roles[node];
-        let sources = match self.plan.realm {
-            Realm::Open => Sources::Open,
-            Realm::Private(_) if role.wants_members => Sources::Members,
-            Realm::Private(_) => Sources::Invited,
-        };
-        if let Some(first_filter) = role.reads {
-            let filter = new_filter.or(self.machines[node].filter);
-            self.start_reader(node, filter.unwrap_or(first_filter), sources.clone());
+    fn restore(&mut self, station: usize) {
+        if let Some(backup) = self.backups.remove(&station) {
+            self.machine(Who::Station(station)).wake();
+            self.bed.restore_backup(self.bed.station(station), &backup);
         }
-        let machine = &self.machines[node];
-        if let Some(filter) = role.views {
-            let opened = self
-                .bed
-                .with(machine.host, |node, now| node.latest(now, filter, sources));
-            opened.unwrap();
-        }
-    }
-
-    fn start_reader(&mut self, node: usize, filter: &'static str, sources: Sources) {
-        let (bed, machine) = (&mut self.bed, &mut self.machines[node]);
-        let mut request = Subscribe::new(realm(), filter, sources);
-        if self.plan.roles[node].commits != Commits::Never {
-            request = request.committing();
-        }
-        let stored = machine.reader.and_then(|id| bed.position(machine.host, id));
-        // Unless the last run has stored a new position, the one before it is still there.
-        if stored.as_ref() != machine.resumed.as_ref().map(|(position, _)| position) {
-            machine.resumed = stored.zip(machine.filter);
-        }
-        if let Some((position, _)) = &machine.resumed {
-            request = request.resume_from(position).unwrap();
-        }
-        let (reader, queued) = bed.with(machine.host, |node, now| {
-            let reader = node.read_with(now, request).unwrap();
-            (reader, node.client().subscription(reader).unwrap().queued)
-        });
-        (machine.reader, machine.filter) = (Some(reader), Some(filter));
-        let earlier = machine.resumed.as_ref().map(|(_, filter)| *filter);
-        let is_uncovered = earlier.is_some_and(|earlier| !covers(earlier, filter));
-        if queued != usize::from(is_uncovered) && self.wrong_start.is_none() {
-            self.wrong_start = Some(format!(
-                "node {node} starts {filter:?} with {queued} notice(s), from a position for {earlier:?}"
-            ));
-        }
-    }
-
-    /// Lets time pass, while the applications commit their facts and follow their views.
-    fn wait(&mut self, limit: Duration, until_settled: bool) {
-        let awake = Vec::from_iter((0..NODES).filter(|node| self.awake(*node).is_some()));
-        let (roles, machines) = (&self.plan.roles, &self.machines);
-        self.bed.run_until(limit, |bed| {
-            for node in &awake {
-                machines[*node].take_steps(bed, roles[*node].commits);
-            }
-            until_settled && bed.is_settled()
-        });
     }
 }
 
 impl Machine {
-    fn take_steps(&self, bed: &mut Testbed, commits: Commits) {
-        for step in bed.take_steps(self.host) {
-            match step {
-                NodeStep::Item(reader, Item::Fact(_)) if commits == Commits::EachFact => {
-                    bed.with(self.host, |node, _| node.commit(reader)).unwrap();
-                }
-                NodeStep::Other(Action::Ready(Ready::View(view))) => {
-                    let take = |node: &mut Endpoint, _| node.poll_change(view);
-                    while bed.with(self.host, take).is_some() {}
-                }
-                _ => {}
-            }
-        }
+    fn is_awake(&self) -> bool {
+        !self.is_stopped && !self.is_suspended
+    }
+
+    fn wake(&mut self) {
+        (self.is_stopped, self.is_suspended) = (false, false);
     }
 }
 
-fn covers(outer: &str, inner: &str) -> bool {
-    let [all, group, orders, _] = NEW_FILTERS;
-    outer == inner || outer == all || (outer, inner) == (group, orders)
+fn is_member(plan: &Plan, node: usize) -> bool {
+    plan.realm.is_private() && node < MEMBERS
 }
 
-fn realm() -> RealmId {
-    RealmId::of_name("demo")
+fn setup(plan: &Plan) -> Setup {
+    let keep = |setup: Setup, age_s| setup.keep("demo", Duration::from_secs(age_s));
+    let setup = match plan.realm {
+        Realm::Private(age_s) => keep(Setup::private("demo/acme"), age_s),
+        Realm::Open(age_s) => age_s.into_iter().fold(Setup::open(), keep),
+    };
+    let stations = plan.stations.clone();
+    let setup = (stations.page_entries.into_iter()).fold(setup, Setup::page_entries);
+    setup.stations(stations.count).configure(move |config| {
+        let config = config.limits(limits::apply(&stations.limits));
+        match stations.admit_strangers {
+            true => config.admit(realm(), Admission::Open),
+            false => config,
+        }
+    })
 }
