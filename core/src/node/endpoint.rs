@@ -44,7 +44,19 @@
 //! # Ok::<(), Box<dyn core::error::Error>>(())
 //! ```
 
+/// Calls a method of a `DriverLog`, if there is one. Without the feature `testbed`, this is empty.
+macro_rules! log_call {
+    ($log:expr, $method:ident($($argument:expr),*)) => {{
+        #[cfg(feature = "testbed")]
+        if let Some(log) = &mut $log {
+            log.$method($($argument),*);
+        }
+    }};
+}
+
 mod calls;
+#[cfg(feature = "testbed")]
+pub(crate) mod driver_log;
 pub(crate) mod epoch_blocks;
 mod epochs;
 mod error;
@@ -99,6 +111,9 @@ pub struct Endpoint {
     unannounced: Vec<StationRef>,
     /// Since when `finish` has waited for outcomes. It is `None` again once the client is closed.
     finishing: Option<Instant>,
+    /// Present if the test bed audits the driver.
+    #[cfg(feature = "testbed")]
+    log: Option<driver_log::DriverLog>,
 }
 
 /// Publishing and reading.
@@ -117,7 +132,12 @@ impl Endpoint {
         now: Now,
         entropy: Entropy,
     ) -> Result<Self, Error> {
+        #[cfg(feature = "testbed")]
+        let mut log = settings.observations.take().map(driver_log::DriverLog::new);
+        log_call!(log, started(now, &settings, saved_epoch, &entropy));
         Ok(Self {
+            #[cfg(feature = "testbed")]
+            log,
             sending: Sending::default(),
             positions: Positions::default(),
             realm: settings.realm,
@@ -153,6 +173,7 @@ impl Endpoint {
     /// # Errors
     /// As for `submit`.
     pub fn submit_with(&mut self, now: Now, request: Publish) -> Result<Submission, Error> {
+        log_call!(self.log, submitted(now));
         if self.finishing.is_some() {
             return Err(Error::Refused(Refusal::Closed));
         }
@@ -183,6 +204,7 @@ impl Endpoint {
     /// As for `read`.
     pub fn read_with(&mut self, now: Now, request: Subscribe) -> Result<SubscriptionId, Error> {
         self.check_sources(&request)?;
+        log_call!(self.log, will_read(&request));
         let (realm, filter) = (request.realm, request.filter.as_str().into());
         let (wrapper, starts_with_gap) = (Wrapper { realm, filter }, request.starts_with_gap);
         let client = self.links.pump.client_mut();
@@ -190,6 +212,7 @@ impl Endpoint {
         let id = subscribed.map_err(|refused| Error::Refused(refused.reason))?;
         expect_waiting_calls(client);
         self.positions.add(client, id, wrapper, starts_with_gap);
+        log_call!(self.log, started_reading(id));
         Ok(id)
     }
 
@@ -200,22 +223,32 @@ impl Endpoint {
     /// # Errors
     /// The reader has ended, does not resume, or is not in the ordered mode.
     pub fn commit(&mut self, reader: SubscriptionId) -> Result<(), Misuse> {
-        self.positions.commit(self.links.pump.client_mut(), reader)
+        let client = self.links.pump.client_mut();
+        self.positions.commit(client, reader)?;
+        log_call!(self.log, committed(reader));
+        Ok(())
     }
 
     /// Commits, and returns the position for [`resume_from`](Subscribe::resume_from). To process
-    /// each fact exactly once, store it in one transaction with the application's own state.
+    /// each fact exactly once, store it in one transaction with the application's own state. Store
+    /// each [`Store::Position`] in the same place, because those cover the reader's start and its
+    /// idle time.
     ///
     /// # Errors
     /// As for [`commit`](Self::commit). [`Misuse::NotCommittable`] says that the reader starts with
     /// a gap, which `poll` has yet to return.
     pub fn position(&mut self, reader: SubscriptionId) -> Result<Vec<u8>, Misuse> {
         let client = self.links.pump.client_mut();
-        self.positions.commit_and_encode(client, reader)
+        let position = self.positions.commit_and_encode(client, reader)?;
+        log_call!(self.log, took_position(reader, &position));
+        Ok(position)
     }
 
-    /// The filter of a reader that keeps a position. Store a [`Store::Position`] under that name,
-    /// because a reader's id lasts for only one run.
+    /// The filter of a reader that keeps a position.
+    ///
+    /// A reader's id lasts for only one run, so give each reader a name of your own, and store its
+    /// [`Store::Position`] under that. The filter is no safe name: if two readers have one filter,
+    /// each overwrites the other's position, and the slower one loses facts without a notice.
     ///
     /// Returns `None` for any other reader, and once the last request of an ended reader has its
     /// answer.
@@ -231,6 +264,7 @@ impl Endpoint {
 
     /// Ends a reader, and asks to store its last commit. It gets no further item.
     pub fn stop_reading(&mut self, now: Now, reader: SubscriptionId) {
+        log_call!(self.log, stopped_reading(reader));
         self.hold_items(reader, false);
         let client = self.links.pump.client_mut();
         self.positions.end(client, reader);
@@ -265,6 +299,7 @@ impl Endpoint {
     /// Fails the submissions that have no result, asks to store the last commits, and closes the
     /// links, which takes at most a second. Keep polling until [`Step::Finished`].
     pub fn close(&mut self, now: Now) {
+        log_call!(self.log, closed());
         for reader in self.positions.readers() {
             self.stop_reading(now, reader);
         }
@@ -308,10 +343,12 @@ impl Endpoint {
 impl Endpoint {
     /// Runs the timers, and returns the next step.
     pub fn poll(&mut self, now: Now) -> Step<'_> {
+        log_call!(self.log, polled(now));
         // An attempt can cause work even if it fails, such as a request for keys.
         let mut has_retried = false;
         let next = loop {
             if let Some(request) = self.poll_store(now) {
+                log_call!(self.log, asked_to_store(&request));
                 return Step::Store(request);
             }
             if let Some(station) = self.poll_linked() {
@@ -348,7 +385,9 @@ impl Endpoint {
         if let Next::Item(reader, Item::Notice(notice)) = &next {
             self.positions.handle_notice(*reader, notice);
         }
-        self.links.step(now, next, self.deadline(now))
+        let step = self.links.step(now, next, self.deadline(now));
+        log_call!(self.log, returned(&step));
+        step
     }
 
     /// Reports that a [`Step::Dial`] has succeeded. The node then runs TLS, unless the station's
@@ -380,6 +419,7 @@ impl Endpoint {
     /// `reason` is a short code such as `connection_refused`, which the node's reports and status
     /// show. `tidings_common::endpoint::dial_failure` finds the code of an I/O error.
     pub fn failed(&mut self, now: Now, station: StationRef, reason: &'static str) {
+        log_call!(self.log, failed(now, station));
         self.links.failed(now, station, reason);
     }
 
@@ -394,6 +434,7 @@ impl Endpoint {
     /// A station that is not in [`may_read`](crate::pump::Wait::may_read) may bring 1 MiB more.
     /// Its link then ends, and the readers resume on the next one.
     pub fn received(&mut self, now: Now, station: StationRef, bytes: &[u8]) {
+        log_call!(self.log, received(now, station, bytes));
         self.links.pump.received(now, station, bytes);
     }
 
@@ -401,11 +442,13 @@ impl Endpoint {
     ///
     /// Pass 0 if it is full. The node then offers the bytes again after the next [`Step::Wait`].
     pub fn wrote(&mut self, now: Now, station: StationRef, count: usize) {
+        log_call!(self.log, wrote(now, station, count));
         self.links.pump.wrote(now, station, count);
     }
 
     /// Reports that the request of a [`Step::Store`] would survive a power cut.
     pub fn stored(&mut self, request: Store) {
+        log_call!(self.log, stored(&request));
         match request {
             Store::Epoch(reservation) => self.links.epoch_stored(reservation),
             Store::Position(id, position) => self.positions.handle_answer(id, Some(position)),
@@ -415,6 +458,7 @@ impl Endpoint {
     /// Reports that the request of a [`Step::Store`] has failed. For an epoch, the submission that
     /// needs it fails. For a position, the node asks again later, unless the reader has ended.
     pub fn store_failed(&mut self, request: Store) {
+        log_call!(self.log, store_failed(&request));
         match request {
             Store::Epoch(_) if self.sending.has_waiting() => self.links.epochs = Epochs::Failed,
             Store::Epoch(_) => self.links.epochs = Epochs::Idle,
@@ -434,6 +478,7 @@ impl Endpoint {
         binding: Option<Binding>,
     ) -> Result<(), Misuse> {
         self.links.connected(now, station, binding)?;
+        log_call!(self.log, connected(now, station, binding));
         if !self.unannounced.contains(&station) {
             self.unannounced.push(station);
         }

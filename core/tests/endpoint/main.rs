@@ -1,6 +1,7 @@
 //! Tests of `Endpoint` on the test bed, and of the bed itself.
 
 mod application;
+mod audit;
 mod bed;
 mod beyond_facts;
 mod checker;
@@ -19,6 +20,9 @@ mod script;
 mod sleeping;
 mod valve;
 mod waiting;
+
+// The loop of the example `member` imports `crate::system`.
+use self::audit::examples::system;
 
 /// For `driver`, which a fuzz target also compiles without TLS.
 fn with_tls(setup: tidings::testbed::Setup) -> tidings::testbed::Setup {

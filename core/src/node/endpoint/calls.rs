@@ -7,9 +7,11 @@
 use alloc::vec::Vec;
 
 use super::Endpoint;
+#[cfg(any(doc, feature = "testbed"))]
+use crate::Ready;
 use crate::call::{Call, CallError, CallId, Request, RequestId, ServiceId};
 #[cfg(doc)]
-use crate::{Client, Ready, endpoint::Step};
+use crate::{Client, endpoint::Step};
 use crate::{Now, RealmId};
 
 /// [Calls](crate::call) between nodes.
@@ -51,7 +53,9 @@ impl Endpoint {
     /// Returns the next request of a service. [`Ready::Service`] comes again only after this has
     /// returned `None`.
     pub fn poll_request(&mut self, service: ServiceId) -> Option<Request> {
-        self.client_mut().poll_request(service)
+        let request = self.client_mut().poll_request(service);
+        log_call!(self.log, took(Ready::Service(service), request.is_some()));
+        request
     }
 
     /// Answers a request with a body or with an error text. Delivery is not confirmed.
@@ -69,6 +73,7 @@ impl Endpoint {
 
     /// Ends a service. Requests that were already taken can still be answered.
     pub fn stop_serving(&mut self, now: Now, service: ServiceId) {
+        log_call!(self.log, took(Ready::Service(service), false));
         self.client_mut().stop_serving(now, service);
     }
 }

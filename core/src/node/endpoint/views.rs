@@ -7,10 +7,12 @@
 use super::plumbing::Plumbing;
 use super::waits::expect_waiting_calls;
 use super::{Endpoint, Error};
+#[cfg(any(doc, feature = "testbed"))]
+use crate::Ready;
 use crate::latest::{self, ViewId};
 use crate::presence::{self, PresenceId};
 #[cfg(doc)]
-use crate::{Client, Ready, endpoint::Step};
+use crate::{Client, endpoint::Step};
 use crate::{Now, Sources, Subscribe};
 
 /// Views.
@@ -35,11 +37,14 @@ impl Endpoint {
     /// Returns the next change of a view. [`Ready::View`] comes again only after this has returned
     /// `None`.
     pub fn poll_change(&mut self, view: ViewId) -> Option<latest::Change> {
-        self.client_mut().poll_change(view)
+        let change = self.client_mut().poll_change(view);
+        log_call!(self.log, took(Ready::View(view), change.is_some()));
+        change
     }
 
     /// Ends a view and frees its values, unless it is already closed.
     pub fn close_view(&mut self, now: Now, view: ViewId) {
+        log_call!(self.log, took(Ready::View(view), false));
         self.client_mut().close_view(now, view);
     }
 
@@ -60,11 +65,14 @@ impl Endpoint {
 
     /// Like [`poll_change`](Self::poll_change), for a view of presence.
     pub fn poll_presence(&mut self, view: PresenceId) -> Option<presence::Change> {
-        self.client_mut().poll_presence(view)
+        let change = self.client_mut().poll_presence(view);
+        log_call!(self.log, took(Ready::Presence(view), change.is_some()));
+        change
     }
 
     /// Ends a view of presence, unless it is already closed.
     pub fn close_presence(&mut self, now: Now, view: PresenceId) {
+        log_call!(self.log, took(Ready::Presence(view), false));
         self.client_mut().close_presence(now, view);
     }
 }

@@ -80,6 +80,9 @@ impl Testbed {
     /// A rule is broken, the bed has not [settled](Self::is_settled), or no fact has reached a
     /// reader or a view, so that nothing was checked.
     pub fn check(&self) -> Result<(), CheckError> {
+        if let Some(breach) = self.first_breach() {
+            return Err(CheckError(breach));
+        }
         let Some(first) = violations(self)?.into_iter().next() else {
             return Ok(());
         };
@@ -101,6 +104,7 @@ impl Testbed {
             is_taken,
             "start the endpoint with the settings from `take_over` for this node"
         );
+        self.read_driver_log(node, endpoint);
     }
 
     /// Reports that the application of a node that you have [taken over](Self::take_over) has got
@@ -114,6 +118,7 @@ impl Testbed {
         let time = (self.network.time(), self.now(node));
         let is_running = self.network.watch.consume(node, time, reader, item);
         assert!(is_running, "this node is stopped; take it over again first");
+        self.observe_consumed(node, reader, item);
     }
 
     /// Carries out the random faults that are due.
@@ -160,6 +165,7 @@ impl Testbed {
         if date < calm_since.saturating_add(CALM_MS) {
             return Err("a fault has begun or ended in the last 30 s".into());
         }
+        self.check_no_debt_is_doubtful()?;
         let mut states = Vec::new();
         for (host, run, handed) in watch.runs() {
             let endpoint = self.network.node(host).endpoint.as_ref();
