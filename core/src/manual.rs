@@ -1,7 +1,8 @@
 //! Guides: [writing a driver](driver), [driving a bare client or station](machines),
 //! [build settings](build) and the [threat model](threats).
 
-#[doc = include_str!("manual/driver.md")]
+// The page's example needs the test bed.
+#[cfg_attr(any(not(doctest), feature = "testbed"), doc = include_str!("manual/driver.md"))]
 pub mod driver {}
 
 #[doc = include_str!("manual/machines.md")]

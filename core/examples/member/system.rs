@@ -30,6 +30,7 @@ pub(crate) fn store(node: &mut Endpoint, request: Store) -> Result<()> {
     match &request {
         Store::Epoch(block) => save("epoch", &block.bound().to_be_bytes())?,
         Store::Position(reader, position) => {
+            // This is safe only while no two readers have one filter. Otherwise name each yourself.
             let filter = node.filter_of(*reader).ok_or("the reader is unknown")?;
             save(filter, position)?;
         }

@@ -5,8 +5,17 @@
 //! so are the services of a private realm: the *issuer*, which admits members and renews their
 //! records, and the *distributor*, which gives them the group's keys.
 //!
-//! Run your application under [random faults](Testbed::start_faults), and let the bed
-//! [check](Testbed::check) that nothing was lost, repeated or reordered without a notice:
+//! This is a whole test of a driver's loop. The bed causes [random faults](Testbed::start_faults)
+//! and [power cuts](Testbed::cuts_power), and [audits](Testbed::audit) the loop's duties. It also
+//! [checks](Testbed::check) that nothing was lost, repeated or reordered without a notice.
+//!
+// The tests of the bed run this file.
+#![cfg_attr(
+    not(doctest),
+    doc = concat!("```\n", include_str!("testbed/example.rs"), "```")
+)]
+//!
+//! To test only an application, let the bed drive its nodes:
 //!
 //! ```
 //! use tidings::testbed::Testbed;
@@ -27,8 +36,7 @@
 //! # Ok::<(), Box<dyn core::error::Error>>(())
 //! ```
 //!
-//! The same works for a [driver of your own](Testbed::take_over). You can also cause each fault
-//! yourself, and look at the result:
+//! You can also cause each fault yourself, and look at the result:
 //!
 //! ```
 //! use tidings::testbed::Testbed;
@@ -70,8 +78,8 @@
 //! tidings.opt-level = 1
 //! ```
 //!
-//! The second example then takes under a second, instead of about 13 s on a slow core. The last
-//! line makes the first build several minutes longer, and saves only about a second in such a test.
+//! That last example then takes under a second, instead of about 13 s on a slow core. The last line
+//! makes the first build several minutes longer, and saves only about a second in such a test.
 //!
 //! # Time
 //!
@@ -135,7 +143,8 @@
 //!
 //! These steps have the type of [`Step::into_owned`], so one handler can serve both the bed and
 //! your real loop. The example `valve` has such a handler, and `core/tests/endpoint/valve.rs` tests
-//! it. To test a driver loop of your own, start at [`take_over`](Testbed::take_over).
+//! it. If your handler stores a [`position`](Endpoint::position), [`audit`](Testbed::audit) its
+//! node, so that the bed does not poll ahead of the handler.
 //!
 //! # What is checked
 //!
@@ -162,8 +171,11 @@
 //! The bed is for tests, so a wrong call panics with a message. Examples are a station where a node
 //! is needed, a call of a stopped node, and an invitation on a bed without a private realm.
 
+mod audit;
 pub(crate) mod checks;
 mod clock;
+mod driver_faults;
+mod drivers;
 mod host;
 mod network;
 mod node;
@@ -178,6 +190,7 @@ mod wires;
 use alloc::format;
 use alloc::vec::Vec;
 
+use self::audit::Audit;
 pub use self::checks::CheckError;
 pub use self::host::{Host, Links};
 use self::network::Network;
@@ -188,6 +201,7 @@ pub use self::station::Backup;
 use self::watch::Outage;
 use self::wires::Change;
 pub use self::wires::Socket;
+use crate::collections::btree::BTreeMap;
 use crate::endpoint::{Error, Settings, Step, Submission};
 use crate::testing::checker::Fault;
 use crate::{
@@ -203,6 +217,7 @@ pub struct Testbed {
     network: Network,
     realm: Option<Realm>,
     faults: Option<RandomFaults>,
+    audits: BTreeMap<Host, Audit>,
 }
 
 /// Starting a bed, and adding nodes.
@@ -233,6 +248,7 @@ impl Testbed {
             network,
             realm,
             faults: None,
+            audits: BTreeMap::new(),
         };
         bed.run_until(Duration::from_secs(60), |bed| {
             (bed.realm.as_ref()).is_none_or(|realm| realm.is_ready(&bed.network))
@@ -387,6 +403,7 @@ impl Testbed {
 
     /// Does all the work that is due at the present time.
     fn settle(&mut self) {
+        self.observe_time();
         self.network.settle();
         if let Some(realm) = &mut self.realm {
             realm.renew_if_due(&mut self.network);
@@ -406,7 +423,16 @@ impl Testbed {
 
     /// Removes and returns the [`steps`](Self::steps). That also clears the host's `facts`,
     /// `notices` and `results`.
+    ///
+    /// By default, the bed polls a node until it waits, so a `commit` or a `position` after the
+    /// first of three facts covers all three. An [audited](Self::audit) node behaves as in a real
+    /// loop instead: its items stay in their readers' queues, and each call here takes at most one.
     pub fn take_steps(&mut self, host: Host) -> Vec<Step<'static>> {
+        if self.audits.contains_key(&host) && self.network.node(host).endpoint.is_some() {
+            self.network.node_mut(host).is_item_wanted = true;
+            self.with(host, |_, _| ());
+            self.network.node_mut(host).is_item_wanted = false;
+        }
         self.network.take_steps(host)
     }
 
@@ -493,7 +519,15 @@ impl Testbed {
     ///
     /// For an orderly end, call [`Endpoint::finish`] or [`Station::drain`] first.
     pub fn stop(&mut self, host: Host) {
-        self.begin_outage(Outage::Stopped(host), host, "is stopped");
+        self.stop_because(host, "is stopped");
+    }
+
+    /// `text` continues a sentence whose subject is the host.
+    fn stop_because(&mut self, host: Host, text: &str) {
+        self.begin_outage(Outage::Stopped(host), host, text);
+        if let Some(audit) = self.audits.get_mut(&host) {
+            audit.end_run();
+        }
         self.network.stop(host);
         self.settle();
     }
@@ -524,6 +558,9 @@ impl Testbed {
     #[track_caller]
     fn start_node(&mut self, node: Host, change: impl FnOnce(Settings) -> Settings) {
         let settings = change(self.network.settings(node));
+        if let Some(audit) = self.audits.get_mut(&node) {
+            audit.forget_stored_values();
+        }
         self.network.start_node(node, settings);
         if let Some(realm) = self.realm.as_ref().filter(|it| it.distributor == node) {
             realm.start_distributor(&mut self.network);
@@ -576,162 +613,5 @@ impl Testbed {
         self.end_outages(&|it| it == Outage::Suspended(host));
         self.network.wake(host);
         self.settle();
-    }
-}
-
-/// Sockets for a driver of your own.
-impl Testbed {
-    /// Stops the bed's endpoint of a node, and returns its settings, so that you can run the node
-    /// in your own loop. Call it again for the settings of each further run.
-    ///
-    /// Your driver then uses the bed's sockets and the node's clocks, so cuts, delays and steps of
-    /// the clock still apply. It keeps the node's steps and stored values itself. For
-    /// [`check`](Self::check), it also calls [`take_journal`](Self::take_journal) and
-    /// [`consume`](Self::consume).
-    ///
-    /// A single driver sleeps in [`wait`](Self::wait). Several drivers take turns, and then sleep
-    /// together in [`wait_any`](Self::wait_any):
-    ///
-    /// ```
-    /// use tidings::endpoint::Step;
-    /// use tidings::testbed::{Host, Socket, Testbed};
-    /// use tidings::{Duration, Endpoint, Entropy, Instant, Sources};
-    ///
-    /// struct Driver {
-    ///     host: Host,
-    ///     node: Endpoint,
-    ///     socket: Option<Socket>,
-    /// }
-    ///
-    /// impl Driver {
-    ///     /// Carries out steps until the node must sleep, and returns its deadline.
-    ///     fn turn(&mut self, bed: &mut Testbed) -> (Host, Instant) {
-    ///         let (now, Self { host, node, socket }) = (bed.now(self.host), self);
-    ///         loop {
-    ///             match node.poll(now) {
-    ///                 Step::Dial(station, _name, port) => match bed.connect(*host, port) {
-    ///                     Ok(new) => {
-    ///                         *socket = Some(new);
-    ///                         node.connected(now, station).unwrap();
-    ///                     }
-    ///                     Err(reason) => node.failed(now, station, reason),
-    ///                 },
-    ///                 Step::Write(station, bytes) => {
-    ///                     let count = bed.write_socket(socket.unwrap(), bytes);
-    ///                     node.wrote(now, station, count);
-    ///                 }
-    ///                 Step::Close(_) => {
-    ///                     if let Some(old) = socket.take() {
-    ///                         bed.close_socket(old);
-    ///                     }
-    ///                 }
-    ///                 Step::Wait(wait) => {
-    ///                     let deadline = wait.deadline;
-    ///                     let readable = wait.may_read.first().copied();
-    ///                     match readable.map(|it| (it, bed.read_socket(socket.unwrap()))) {
-    ///                         Some((station, None)) => node.disconnected(now, station),
-    ///                         Some((station, Some(bytes))) if !bytes.is_empty() => {
-    ///                             node.received(now, station, &bytes);
-    ///                         }
-    ///                         _ => {
-    ///                             bed.take_journal(*host, node);
-    ///                             return (*host, deadline);
-    ///                         }
-    ///                     }
-    ///                 }
-    ///                 // Your application goes here. These nodes store nothing, and never finish.
-    ///                 Step::Item(reader, item) => bed.consume(*host, reader, &item),
-    ///                 _ => {}
-    ///             }
-    ///         }
-    ///     }
-    /// }
-    ///
-    /// let mut bed = Testbed::private("demo/acme");
-    /// // Each run of each node needs other entropy.
-    /// let [mut pump, mut desk] = [("pump", 1), ("desk", 2)].map(|(name, run)| {
-    ///     let (host, entropy) = (bed.invite(name), Entropy::from_os([run; 32]));
-    ///     let node = Endpoint::new(bed.take_over(host), None, bed.now(host), entropy).unwrap();
-    ///     Driver { host, node, socket: None }
-    /// });
-    /// desk.node.read(bed.now(desk.host), "demo/acme/**", Sources::Invited)?;
-    ///
-    /// bed.start_faults(1);
-    /// for round in 0..120 {
-    ///     let now = bed.now(pump.host);
-    ///     if round < 12 {
-    ///         pump.node.submit(now, "demo/acme/litres", &round)?;
-    ///     } else if round == 12 {
-    ///         bed.stop_faults();
-    ///     } else if bed.is_settled() {
-    ///         break;
-    ///     }
-    ///     let end = now.mono.saturating_add(Duration::from_secs(5));
-    ///     while bed.now(pump.host).mono < end {
-    ///         let sleeps = [pump.turn(&mut bed), desk.turn(&mut bed), (pump.host, end)];
-    ///         bed.wait_any(&sleeps);
-    ///     }
-    /// }
-    /// bed.check()?;
-    /// # Ok::<(), Box<dyn core::error::Error>>(())
-    /// ```
-    #[track_caller]
-    pub fn take_over(&mut self, node: Host) -> Settings {
-        let settings = self.network.settings(node);
-        let settings = self.network.begin_run(node, settings);
-        self.end_outages(&|it| it == Outage::Stopped(node) || it == Outage::Suspended(node));
-        self.settle();
-        // That news concerns the sockets of the stopped run.
-        self.network.take_news(node);
-        settings
-    }
-
-    /// Connects a node that you have [taken over](Self::take_over) to the station at the port of a
-    /// [`Step::Dial`].
-    ///
-    /// # Errors
-    /// The reason for [`Endpoint::failed`]: `unreachable` if the link is cut, and
-    /// `connection_refused` if no station runs at that port.
-    pub fn connect(&mut self, node: Host, port: u16) -> Result<Socket, &'static str> {
-        self.network.wires.connect(node, port)
-    }
-
-    /// Writes a prefix of `bytes` and returns its length, which is 0 if the socket is full. The
-    /// station reads them during the next [`wait`](Self::wait) or `run_for`.
-    pub fn write_socket(&mut self, socket: Socket, bytes: &[u8]) -> usize {
-        self.network.wires.write(socket, bytes)
-    }
-
-    /// Takes the bytes that have arrived, which may be none. Returns `None` once the connection has
-    /// ended.
-    pub fn read_socket(&mut self, socket: Socket) -> Option<Vec<u8>> {
-        self.network.wires.read(socket)
-    }
-
-    /// Closes a socket. The station still gets the bytes that were written.
-    pub fn close_socket(&mut self, socket: Socket) {
-        self.network.wires.close(socket);
-    }
-
-    /// Takes the place of a driver's sleep. The bed runs until the node's monotonic clock reaches
-    /// `deadline`, or until one of its sockets gets bytes, gets room or ends.
-    pub fn wait(&mut self, node: Host, deadline: Instant) {
-        self.wait_any(&[(node, deadline)]);
-    }
-
-    /// Like [`wait`](Self::wait) for several drivers, each with its node and its deadline. It
-    /// returns when the first of them must wake. Give all of them a turn then, because a needless
-    /// poll does no harm. [`take_over`](Self::take_over) has an example.
-    pub fn wait_any(&mut self, sleeps: &[(Host, Instant)]) {
-        let limits = sleeps
-            .iter()
-            .map(|(node, deadline)| deadline.saturating_since(self.now(*node).mono));
-        self.run_until(limits.min().unwrap_or_default(), |bed| {
-            let mut has_news = false;
-            for (node, _) in sleeps {
-                has_news |= bed.network.take_news(*node);
-            }
-            has_news
-        });
     }
 }

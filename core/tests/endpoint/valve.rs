@@ -1,7 +1,7 @@
 //! The example `valve` on the bed. `TIDINGS_VALVE_SEEDS` sets the number of seeds.
 
 #[path = "../../examples/valve/application.rs"]
-mod application;
+pub(crate) mod application;
 
 use tidings::call::Call;
 use tidings::endpoint::Step;

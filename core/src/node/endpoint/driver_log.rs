@@ -11,7 +11,10 @@ use alloc::vec::Vec;
 use core::sync::atomic::{AtomicUsize, Ordering};
 
 use super::{Endpoint, Settings, Step, Store};
-use crate::{Action, Binding, Entropy, Instant, Now, Ready, StationRef, Subscribe, SubscriptionId};
+use crate::{
+    Action, Binding, Entropy, Instant, Item, Notice, Now, PublicationHash, Ready, StationRef,
+    Subscribe, SubscriptionId,
+};
 
 /// A call of the driver or the application, or a step that the endpoint has returned.
 #[derive(Debug)]
@@ -56,7 +59,7 @@ pub(crate) enum LinkCall {
 #[derive(Debug)]
 pub(crate) enum ReaderCall {
     Started(Box<Subscribe>),
-    Returned,
+    Returned(ItemId),
     Committed,
     /// The application has taken this position for a store of its own.
     TookPosition(Vec<u8>),
@@ -64,6 +67,22 @@ pub(crate) enum ReaderCall {
     /// It has the position, unless the store has failed.
     StoreAnswered(Option<Vec<u8>>),
     Stopped,
+}
+
+/// Tells one item from the others of its reader.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum ItemId {
+    Fact(PublicationHash),
+    Notice(Box<Notice>),
+}
+
+impl From<&Item> for ItemId {
+    fn from(item: &Item) -> Self {
+        match item {
+            Item::Fact(fact) => Self::Fact(fact.hash()),
+            Item::Notice(notice) => Self::Notice(notice.clone()),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -106,7 +125,7 @@ impl DriverLog {
         self.write(match *step {
             Step::Close(station) => Call::Link(station, LinkCall::Ended),
             Step::Dial(station, _, port) => Call::Link(station, LinkCall::Dial(port)),
-            Step::Item(reader, _) => Call::Reader(reader, ReaderCall::Returned),
+            Step::Item(reader, ref item) => Call::Reader(reader, ReaderCall::Returned(item.into())),
             Step::Other(Action::Ready(ready)) => Call::Announced(ready),
             Step::Wait(wait) => Call::Wait(wait.deadline),
             Step::Write(station, bytes) => Call::Link(station, LinkCall::Offered(bytes.into())),

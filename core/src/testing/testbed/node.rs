@@ -20,6 +20,9 @@ pub(super) struct NodeDriver {
     /// Whether the node's disk is slow or fails. Its requests then go to `unstored`.
     pub(super) has_disk_fault: bool,
     pub(super) unstored: Vec<Store>,
+    /// Whether the node keeps its items until `take_steps` asks for one.
+    pub(super) is_audited: bool,
+    pub(super) is_item_wanted: bool,
     epoch: u64,
     /// `None` while the node is stopped.
     pub(super) endpoint: Option<Endpoint>,
@@ -53,6 +56,7 @@ impl NodeDriver {
     ) -> Option<Instant> {
         while !self.is_finished {
             let endpoint = self.endpoint.as_mut()?;
+            endpoint.hold_all_items(self.is_audited && !self.is_item_wanted);
             match endpoint.poll(now) {
                 Step::Close(station) => {
                     if let Some(socket) = self.sockets.remove(&station) {
@@ -67,6 +71,10 @@ impl NodeDriver {
                     Ok(socket) => wires.close(socket),
                     Err(reason) => endpoint.failed(now, station, reason),
                 },
+                Step::Item(reader, item) => {
+                    self.is_item_wanted = false;
+                    steps.push(Step::Item(reader, item));
+                }
                 Step::Store(request) if self.has_disk_fault => self.unstored.push(request),
                 Step::Store(request) => self.store(request),
                 Step::Wait(wait) => {

@@ -6,6 +6,7 @@
 
 use alloc::vec::Vec;
 
+use super::driver_faults::DriverFaults;
 use super::host::{Host, Links};
 use crate::{Duration, Instant, Rng, Seed};
 
@@ -36,6 +37,7 @@ pub(super) enum Event {
 
 #[derive(Debug)]
 pub(super) struct RandomFaults {
+    pub(super) drivers: DriverFaults,
     rng: Rng,
     /// The events of the present episode that have not happened.
     planned: Vec<(Instant, Event)>,
@@ -48,6 +50,7 @@ impl RandomFaults {
         let mut bytes = [0; 32];
         bytes[..8].copy_from_slice(&seed.to_le_bytes());
         Self {
+            drivers: DriverFaults::new(Seed::new(bytes).fork("drivers")),
             rng: Seed::new(bytes).fork("faults"),
             planned: Vec::new(),
             next_episode: now,
@@ -72,6 +75,20 @@ impl RandomFaults {
         Some(self.planned.remove(due).1)
     }
 
+    /// Without a `delay`, the links are cut.
+    pub(super) fn plan_fault(
+        &mut self,
+        links: Links,
+        delay: Option<Duration>,
+        start: Instant,
+        end: Instant,
+    ) {
+        self.count += 1;
+        self.planned
+            .push((start, Event::Begin(self.count, links, delay)));
+        self.planned.push((end, Event::End(self.count)));
+    }
+
     fn plan_episode(&mut self, now: Instant, targets: &Targets) {
         let mut last = now;
         for _ in 0..=self.rng.below(3) {
@@ -89,10 +106,7 @@ impl RandomFaults {
                 (1..=4, _) => (self.choose_links(targets), None),
                 _ => (self.choose_links(targets), Some(delay)),
             };
-            self.count += 1;
-            self.planned
-                .push((start, Event::Begin(self.count, links, delay)));
-            self.planned.push((end, Event::End(self.count)));
+            self.plan_fault(links, delay, start, end);
             last = last.max(end);
         }
         self.next_episode = last.saturating_add_millis(self.rng.between(PAUSE_MS.0, PAUSE_MS.1));

@@ -58,6 +58,8 @@ struct End {
     /// Each write of the far end, and its time.
     incoming: VecDeque<(Instant, Vec<u8>)>,
     incoming_bytes: usize,
+    /// What a short read has left.
+    unread: Vec<u8>,
     /// When the far end was closed.
     closed_at: Option<Instant>,
     /// Whether the far end waits for room.
@@ -90,6 +92,7 @@ impl Wires {
                 delay,
                 incoming: VecDeque::new(),
                 incoming_bytes: 0,
+                unread: Vec::new(),
                 closed_at: None,
                 is_full: false,
             };
@@ -120,20 +123,42 @@ impl Wires {
 
     /// Takes the bytes that have arrived. Returns `None` at the end of the stream.
     pub(super) fn read(&mut self, socket: Socket) -> Option<Vec<u8>> {
-        let (end, mut bytes) = (self.ends.get_mut(&socket)?, Vec::new());
+        let end = self.ends.get_mut(&socket)?;
+        let mut bytes = core::mem::take(&mut end.unread);
         while end.next_arrival().is_some_and(|at| at <= self.time) {
             match end.incoming.pop_front() {
-                Some((_, written)) => bytes.extend(written),
+                Some((_, written)) => {
+                    end.incoming_bytes -= written.len();
+                    bytes.extend(written);
+                }
                 None if bytes.is_empty() => return None,
                 None => break,
             }
         }
-        end.incoming_bytes -= bytes.len();
         if !bytes.is_empty() && core::mem::take(&mut end.is_full) {
             self.news.insert((self.time, socket.far_end()));
         }
         self.news.extend(end.next_arrival().map(|at| (at, socket)));
         Some(bytes)
+    }
+
+    /// Returns the last bytes of a read to their socket, so that the next read gets them.
+    pub(super) fn unread(&mut self, socket: Socket, bytes: Vec<u8>) {
+        if let Some(end) = self.ends.get_mut(&socket).filter(|_| !bytes.is_empty()) {
+            end.unread = bytes;
+            self.news.insert((self.time, socket));
+        }
+    }
+
+    /// Wakes the writer of a socket that has only seemed full, a millisecond from now.
+    pub(super) fn announce_room(&mut self, socket: Socket) {
+        let soon = self.time.saturating_add_millis(1);
+        self.news.insert((soon, socket));
+    }
+
+    /// The host of an open socket.
+    pub(super) fn owner(&self, socket: Socket) -> Option<Host> {
+        self.ends.get(&socket).map(|end| end.owner)
     }
 
     pub(super) fn close(&mut self, socket: Socket) {
@@ -188,6 +213,7 @@ impl Wires {
                 Some(delay) => end.delay = delay,
                 None => {
                     end.incoming.clear();
+                    end.unread.clear();
                     (end.incoming_bytes, end.delay) = (0, Duration::ZERO);
                     end.closed_at = Some(self.time);
                 }

@@ -1,0 +1,212 @@
+//! The audit passes each right loop, and names the duty that each wrong one breaks.
+
+use tidings::Duration;
+use tidings::testbed::{Setup, Testbed};
+
+use super::device::Habit::{self, *};
+use super::seeds;
+use super::site::{ROUNDS, Site};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// Also asserts that the story has had power cuts and traffic in both directions.
+#[track_caller]
+fn assert_passes(mut site: Site, habit: Habit, seed: u64) -> Site {
+    if let Err(error) = site.play(seed) {
+        panic!("{habit:?} fails with seed {seed}: {error}");
+    }
+    assert!(site.flash.boots > 2, "{habit:?}, seed {seed}");
+    assert!(
+        site.flash.orders.len() >= ROUNDS as usize / 2,
+        "{habit:?}, seed {seed}"
+    );
+    assert!(site.readings() > 0, "{habit:?}, seed {seed}");
+    site
+}
+
+#[track_caller]
+fn assert_right(habits: &[Habit]) {
+    for habit in habits {
+        for seed in seeds() {
+            assert_passes(Site::new(*habit), *habit, seed);
+        }
+    }
+}
+
+#[track_caller]
+fn assert_breaks(duty: &str, mistakes: &[(Habit, &str)]) {
+    let mut misses = Vec::new();
+    for (habit, detail) in mistakes {
+        for seed in seeds() {
+            let message = format!("{:?}", Site::new(*habit).play(seed));
+            let expected = format!("the driver of device breaks its duty to {duty}: ");
+            if !message.contains(&expected) || !message.contains(detail) {
+                misses.push(format!("{habit:?}, seed {seed}: {message}"));
+            }
+        }
+    }
+    assert!(misses.is_empty(), "{}", misses.join("\n"));
+}
+
+#[test]
+fn a_driver_may_complete_its_writes_later() {
+    assert_right(&[BuffersWrites, CompletesWritesLater]);
+}
+
+#[test]
+fn a_driver_may_store_slowly_rarely_or_not_always() {
+    assert_right(&[StoresSlowly, StoresRarely, FailsToStoreAtTimes]);
+}
+
+#[test]
+fn a_driver_may_dial_slowly() {
+    assert_right(&[DialsSlowly, BlocksWhileDialling]);
+}
+
+#[test]
+fn an_application_may_hold_items_and_have_two_readers_of_one_filter() {
+    assert_right(&[HoldsItems, NamesTwoReadersOfOneFilter]);
+}
+
+#[test]
+fn a_driver_may_count_from_its_boot_and_ask_about_power_at_any_step() {
+    assert_right(&[CountsTimeFromBoot, AsksAboutPowerAfterWaking]);
+}
+
+#[test]
+fn a_plain_loop_passes_on_a_mesh_with_tls() {
+    for seed in seeds() {
+        let setup = Setup::private("demo/acme").stations(2).tls();
+        assert_passes(Site::with(setup, Plain, Testbed::audit), Plain, seed);
+    }
+}
+
+#[test]
+fn power_cuts_need_no_audit() {
+    for seed in seeds() {
+        let site = Site::with(Setup::private("demo/acme"), Plain, |_, _| {});
+        assert_passes(site, Plain, seed);
+    }
+}
+
+#[test]
+fn a_position_that_is_stored_with_the_data_gives_each_order_exactly_once() {
+    for seed in seeds() {
+        let habit = StoresPositionWithData;
+        let site = assert_passes(Site::new(habit), habit, seed);
+        assert_eq!(site.flash.orders, Vec::from_iter(0..ROUNDS), "seed {seed}");
+    }
+}
+
+/// The device crashes before its first order, which then comes while it is down.
+fn crash_before_the_first_order(habit: Habit) -> Site {
+    let mut site = Site::new(habit);
+    site.run_for(MINUTE);
+    site.bed.stop(site.host);
+    site.send_order(7);
+    site.bed.run_for(10 * MINUTE);
+    site.boot();
+    site.run_for(2 * MINUTE);
+    site
+}
+
+#[test]
+fn exactly_once_also_needs_the_first_position() {
+    let site = crash_before_the_first_order(StoresPositionWithData);
+    assert_eq!(site.flash.orders, [7]);
+    site.bed.check().unwrap();
+
+    let site = crash_before_the_first_order(StoresOnlyPositionsOfFacts);
+    assert_eq!(site.flash.orders, [0; 0]);
+    let message = site.bed.check().unwrap_err().to_string();
+    assert!(message.contains("starts without a position"), "{message}");
+}
+
+#[test]
+fn a_driver_must_write_each_offered_byte_once() {
+    let mistakes = [(TakesShortWriteAsWhole, "`wrote`")];
+    assert_breaks("write each offered byte once", &mistakes);
+}
+
+#[test]
+fn a_driver_must_pass_on_only_the_bytes_of_a_links_socket() {
+    let mistakes = [(FeedsOldBytes, "`received`")];
+    assert_breaks("pass on each byte of a link's own socket", &mistakes);
+}
+
+#[test]
+fn a_driver_must_answer_each_dial() {
+    assert_breaks("answer `Dial`", &[(ForgetsFailed, "`failed`")]);
+}
+
+#[test]
+fn a_driver_must_report_the_end_of_a_stream_and_close_its_socket() {
+    let mistakes = [(ForgetsDisconnected, "`disconnected`")];
+    assert_breaks("report the end of a stream", &mistakes);
+    assert_breaks("close after `Close`", &[(ForgetsClose, "socket open")]);
+}
+
+#[test]
+fn a_driver_must_answer_the_store_of_an_epoch_and_of_a_first_position() {
+    let mistakes = [
+        (NeverAnswersEpochs, "an epoch"),
+        (NeverAnswersPositions, "first position"),
+    ];
+    assert_breaks("answer `Store`", &mistakes);
+}
+
+#[test]
+fn an_application_must_consume_each_item_before_its_commit() {
+    let mistakes = [
+        (CommitsBeforeProcessing, "`commit`"),
+        (DropsNotices, "notices"),
+    ];
+    assert_breaks("consume each item before its commit", &mistakes);
+}
+
+#[test]
+fn an_application_must_take_changes_and_requests_until_none() {
+    let mistakes = [
+        (TakesOneChange, "`poll_change`"),
+        (TakesOneRequest, "`poll_request`"),
+    ];
+    assert_breaks("take changes and requests until `None`", &mistakes);
+}
+
+#[test]
+fn a_driver_must_pass_the_present_time_and_wake_by_the_deadline() {
+    let mistakes = [
+        (PassesStaleTime, "`mono`"),
+        (PassesMillisAsMicros, "`mono`"),
+    ];
+    assert_breaks("pass the present time", &mistakes);
+    assert_breaks("wake by the deadline", &[(IgnoresDeadline, "`Wait`")]);
+}
+
+#[test]
+fn a_run_must_start_with_new_entropy_and_the_stored_epoch() {
+    assert_breaks("start with new entropy", &[(RepeatsEntropy, "earlier run")]);
+    let mistakes = [
+        (ForgetsEpoch, "bound"),
+        (CallsStoredEarlyForEpochs, "durable"),
+    ];
+    assert_breaks("start with the stored epoch", &mistakes);
+}
+
+#[test]
+fn a_reader_must_resume_from_its_own_stored_position() {
+    let mistakes = [
+        (ForgetsPosition, "without a position"),
+        (CallsStoredEarlyForPositions, "durable"),
+        (StoresTwoReadersUnderTheirFilter, "a name of its own"),
+    ];
+    assert_breaks("resume from the stored position", &mistakes);
+}
+
+#[test]
+#[should_panic = "call `audit` before `take_over`"]
+fn an_audit_cannot_begin_in_the_middle_of_a_run() {
+    let mut site = Site::with(Setup::private("demo/acme"), Plain, |_, _| {});
+    site.bed.audit(site.host);
+    site.run_for(MINUTE);
+}
