@@ -58,6 +58,7 @@ use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant, Now, WallMs};
 use crate::code::{DropReason, EndReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
+use crate::journal::record;
 use crate::rules::patience::Delay;
 use crate::wire::Positions;
 use crate::{NodeId, RealmId, StationRef, SubscriptionId};
@@ -386,6 +387,7 @@ impl Subscriptions {
         publisher: &NodeId,
         publication: u64,
     ) -> bool {
+        record!(host, Entry::Unverified(id, *publisher));
         self.update(host, id, |s, cx| {
             s.stream.record_drop(cx, reason, publisher, publication)
         }) == Some(true)

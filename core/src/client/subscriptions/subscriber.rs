@@ -39,6 +39,7 @@ use crate::base::time::{Instant, Now, WallMs};
 use crate::client::fill_warning::FillWarning;
 use crate::code::{DropReason, EndReason, ObjectFault, SubscribeRefusal};
 use crate::inbound::lane::{Mode, Offer, OfferResult};
+use crate::journal::record;
 use crate::rules::patience::{Delay, Patience};
 use crate::{NodeId, RealmId, SubscriptionId, topic};
 
@@ -146,6 +147,7 @@ impl Subscriber {
             return false;
         };
         let Ok(lane) = followed else {
+            record!(cx.host, Entry::Discarded(self.id, Fact::of(&fact.delivery)));
             self.stream
                 .record_drop(cx, DropReason::BytesFull, publisher, fact.id);
             self.sync(cx, id);
@@ -182,6 +184,7 @@ impl Subscriber {
             }
             // The lane is full and blocked by a paused stream or a pending key.
             OfferResult::Busy(_) => {
+                record!(cx.host, Entry::Discarded(self.id, Fact::of(&fact.delivery)));
                 if fact.offer.anycast || !lane.machine.give_up(cx.now, epoch, seq) {
                     self.stream
                         .record_drop(cx, DropReason::BytesFull, publisher, fact.id);
@@ -318,6 +321,10 @@ impl Subscriber {
             }
             return false;
         }
+        record!(
+            cx.host,
+            reason.map(|_| Entry::Discarded(self.id, Fact::of(&fact.delivery)))
+        );
         // A copy of a fact that is already done must not move the position back.
         if reason.is_some_and(DropReason::is_passing) && !is_reported {
             self.commits.withhold(cx.now.wall, &fact.delivery);
@@ -395,6 +402,7 @@ impl Subscriber {
             {
                 self.commits.stop_withholding(&fact);
                 self.commits.pass_over(&fact, true);
+                record!(cx.host, Entry::Discarded(self.id, Fact::of(&fact)));
                 dropped += 1;
             }
             if dropped > 0 {
