@@ -150,7 +150,7 @@ impl Client {
             distribution: Distribution::default(),
             reports: Reports::default(),
             #[cfg(feature = "testbed")]
-            journal: Journal::new(config.journal),
+            journal: journal::begin(now, &config),
             config,
             id,
             now,

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::items::{Fact, Seen};
 use crate::latest::{Change, ViewId};
-use crate::{Delivery, Item, NodeId, Now, Subscribe, SubscriptionId, Ticket};
+use crate::{ClientLimits, Delivery, Item, NodeId, Now, Subscribe, SubscriptionId, Ticket};
 
 /// Names the time from one start of a node to its stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,10 +45,12 @@ pub enum Entry {
     Committed(SubscriptionId),
     /// A reader has dropped this verified fact. Its notice may come later.
     Discarded(SubscriptionId, Fact),
-    /// A subscription has dropped a fact. Its notice may come later.
+    /// Some reader has dropped some fact. A client writes `Discarded` or `Unverified` instead.
     Dropped,
     /// A subscription has ended. Its queue may still have items.
     Ended(SubscriptionId),
+    /// The client's next publication has a payload of this many bytes.
+    Payload(usize),
     /// The client has encoded the position of the last commit.
     Position(SubscriptionId, Vec<u8>),
     /// The client has numbered a publication. An announcement has no ticket.
@@ -59,6 +61,8 @@ pub enum Entry {
     Returned(SubscriptionId, Seen),
     /// A publication has its outcome, which says whether a station has accepted it.
     Settled(Ticket, bool),
+    /// The client has started with these limits, and with frames of up to this many bytes.
+    Started(Box<ClientLimits>, u32),
     /// The application has subscribed.
     Subscribed(SubscriptionId, Box<Subscribe>),
     /// A reader has dropped a publication of this publisher without verifying it.

@@ -8,18 +8,22 @@
 //! | Rules | Module | Need honest stations |
 //! |---|---|---|
 //! | 1 to 5: sent and wanted, once, in order, holes, time to live | `streams` | no |
-//! | 6: each fact that is owed arrives, or a notice covers it | `losses` | yes |
+//! | 6: each fact that is owed arrives, or a notice covers it | `losses`, `samples` | yes |
 //! | 7: views | `views` | yes |
-//! | 8: each notice of loss has a cause | `notices` | yes |
+//! | 8: each notice of loss has a cause | `notices`, `limits` | yes |
 //!
 //! Each excuse quotes the manual, and covers one fact or one window. Do not add an excuse unless
 //! the manual has it.
 
+mod counts;
 mod facts;
+mod forgery;
 mod journal;
+mod limits;
 mod losses;
 mod notices;
 mod readers;
+mod samples;
 mod streams;
 mod views;
 mod world;
@@ -30,15 +34,21 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use self::facts::Facts;
+pub use self::forgery::Forgery;
 pub use self::journal::{State, keep_journal, take_journal};
 use self::readers::Readers;
 use self::views::Views;
 pub use self::world::{Fault, FaultId, World};
 pub use crate::journal::{Entry, Fact, Journal, Run, Seen};
-use crate::{Client, NodeId, Now, SubscriptionId, WallMs};
+use crate::wire::DEFAULT_MAX_FRAME;
+use crate::{Client, ClientLimits, NodeId, Now, SubscriptionId, WallMs};
 
 /// The difference between clocks that the promise tolerates, in milliseconds.
 const SKEW_MS: u64 = 5 * 60 * 1000;
+/// How long after a fault a copy or a notice may still come, from a station that is dialled again.
+pub(crate) const CALM_MS: u64 = 30_000;
+/// How long a missing fact or value has to arrive, or to get its notice.
+pub(crate) const OVERDUE_MS: u64 = 60_000;
 
 /// Collects what has happened, and checks the promise against it.
 #[derive(Debug)]
@@ -52,6 +62,8 @@ pub struct Checker {
     runs: Vec<RunRecord>,
     /// Counts the inputs, which orders those of one millisecond.
     inputs: u64,
+    /// In bytes.
+    largest_payload: usize,
 }
 
 #[derive(Debug)]
@@ -60,8 +72,16 @@ struct RunRecord {
     is_stopped: bool,
     /// The number of inputs when its journal was last read.
     read_at: u64,
-    /// When its readers have dropped a fact, with or without a notice so far.
+    /// When its journal has shown a drop without naming the reader or the fact.
     drops: Vec<Moment>,
+    /// `None` if its journal does not show them.
+    limits: Option<ClientLimits>,
+    max_frame: u32,
+    /// How many views it has opened.
+    views: usize,
+    /// When the bed has last looked at it, and when its next sample is due.
+    seen_at: WallMs,
+    sample_at: WallMs,
 }
 
 /// When something has happened.
@@ -124,6 +144,7 @@ impl Checker {
             views: Views::default(),
             runs: Vec::new(),
             inputs: 0,
+            largest_payload: 0,
         }
     }
 
@@ -134,12 +155,17 @@ impl Checker {
             is_stopped: false,
             read_at: self.inputs,
             drops: Vec::new(),
+            limits: None,
+            max_frame: DEFAULT_MAX_FRAME,
+            views: 0,
+            seen_at: WallMs::new(0),
+            sample_at: WallMs::new(0),
         });
         Run(self.runs.len() - 1)
     }
 
-    /// Ends a run, as a crash does. Its readers are owed nothing more, unless a later run resumes
-    /// them.
+    /// Ends a run, as a crash does. Its readers are owed only what was due by then, unless a later
+    /// run resumes them.
     pub fn stop_run(&mut self, run: Run) {
         self.runs[run.0].is_stopped = true;
     }
@@ -181,7 +207,15 @@ impl Checker {
             Entry::Queued(id, fact) => {
                 readers.update(run, id, |it| it.queued.push((at, facts.add(fact))));
             }
-            Entry::Discarded(..) | Entry::Unverified(..) => {}
+            Entry::Started(limits, max_frame) => {
+                let record = &mut self.runs[run.0];
+                (record.limits, record.max_frame) = (Some(*limits), max_frame);
+            }
+            Entry::Payload(bytes) => self.largest_payload = self.largest_payload.max(bytes),
+            Entry::Discarded(id, fact) => readers.update(run, id, |it| it.drops.add(at, &fact)),
+            Entry::Unverified(id, publisher) => {
+                readers.update(run, id, |it| it.drops.add_unverified(publisher));
+            }
             Entry::Dropped => self.runs[run.0].drops.push(at),
             Entry::Returned(id, item) => {
                 readers.update(run, id, |it| it.add_returned(at, facts.intern(item)));
@@ -189,7 +223,10 @@ impl Checker {
             Entry::Committed(id) => readers.update(run, id, |it| it.commit()),
             Entry::Position(id, bytes) => readers.update(run, id, |it| it.add_position(bytes)),
             Entry::Ended(id) => readers.update(run, id, |it| it.has_ended = true),
-            Entry::ViewOpened(id, request) => self.views.open(run, id, *request),
+            Entry::ViewOpened(id, request) => {
+                self.runs[run.0].views += 1;
+                self.views.open(run, id, *request);
+            }
             Entry::ViewChanged(id, change) => self.views.change(run, id, at, change, facts),
         }
     }
@@ -252,6 +289,7 @@ impl Checker {
     /// that go on.
     pub fn check_settled(&self, date: WallMs, states: &[State]) -> Vec<Violation> {
         let mut found = streams::check(self);
+        found.extend(losses::check_past(self, date));
         found.extend(notices::check(self));
         found.extend(views::check_changes(self));
         found.extend(self.missing(date, states));
@@ -271,6 +309,15 @@ impl Checker {
         self.readers.has_consumed_a_fact()
             || self.views.has_changes()
             || states.iter().any(has_value)
+    }
+
+    fn limits(&self, run: Run) -> &ClientLimits {
+        (self.runs[run.0].limits.as_ref()).unwrap_or_else(|| self.world.node_limits())
+    }
+
+    /// The most subscriptions that a run has had. A view has up to two.
+    fn count_subscriptions(&self, run: Run) -> usize {
+        self.readers.iter().filter(|it| it.run == run).count() + 2 * self.runs[run.0].views
     }
 
     /// Describes a fact for a message.

@@ -2,6 +2,9 @@
 //!
 //! A driver cannot break some rules, so their tests give the checker a forged journal.
 
+mod excuses;
+mod forgeries;
+
 use tidings::code::{GapReason, UnopenedReason};
 use tidings::internal::checker::{Checker, Entry, Fact, Journal, Seen, World, violations};
 use tidings::latest::Change;

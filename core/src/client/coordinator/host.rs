@@ -21,7 +21,6 @@ use crate::client::views::Views;
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
 #[cfg(feature = "testbed")]
 use crate::journal::Journal;
-use crate::journal::record;
 use crate::rules::patience::Delay;
 use crate::{GroupId, SubscriptionId};
 
@@ -75,7 +74,6 @@ impl Host for ClientHost<'_> {
     }
 
     fn count_drop(&mut self, reason: DropReason) {
-        record!(self, Entry::Dropped);
         self.report(DiagnosticCode::FactsDropped, reason.text());
     }
 

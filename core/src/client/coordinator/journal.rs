@@ -5,7 +5,17 @@
 use super::Client;
 use crate::journal::{Entry, Journal};
 use crate::latest::View;
-use crate::{Action, Now, SubscriptionId, WallMs};
+use crate::{Action, ClientConfig, Now, SubscriptionId, WallMs};
+
+/// The journal of a new client, which begins with its limits.
+pub(super) fn begin(now: Now, config: &ClientConfig) -> Journal {
+    let mut journal = Journal::new(config.journal);
+    if journal.is_kept() {
+        let limits = config.limits.clone().into();
+        journal.write(now, Entry::Started(limits, config.max_frame));
+    }
+    journal
+}
 
 impl Client {
     /// The client's time and its journal, for `record!`.

@@ -84,6 +84,7 @@ impl Publishing {
             unsettled.audience = Audience::Flush(self.submissions.add());
         }
         let ticket = self.send(cx, unsettled, departure);
+        record!(cx, Entry::Payload(request.payload.len()));
         record!(cx, self.published(cx.now, Some(ticket), request, number));
         Ok(ticket)
     }

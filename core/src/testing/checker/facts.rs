@@ -57,6 +57,15 @@ pub(super) enum Item {
     Notice(Box<Notice>),
 }
 
+impl Item {
+    pub(super) fn fact(&self) -> Option<FactId> {
+        match self {
+            Self::Fact { id, .. } => Some(*id),
+            Self::Notice(_) => None,
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Known {
     pub(super) id: FactId,
@@ -139,11 +148,23 @@ impl Facts {
         self.all.len()
     }
 
-    /// The most sequences that a reader can have met. Each fact without an epoch may begin one.
+    /// The most sequences that a reader can have met.
     pub(super) fn count_sequences(&self) -> usize {
+        self.sequences().len()
+    }
+
+    /// The most sequences that one publisher has on one topic.
+    pub(super) fn most_epochs(&self) -> usize {
+        let sequences = self.sequences();
+        let lanes = sequences.chunk_by(|a, b| (a.0, &a.1) == (b.0, &b.1));
+        lanes.map(<[_]>::len).max().unwrap_or(0)
+    }
+
+    /// The first number of each sequence. Each fact without an epoch may begin one.
+    fn sequences(&self) -> Vec<&Number> {
         let mut numbers = Vec::from_iter(self.by_number.keys());
         numbers.dedup_by(|a, b| a.2 > 0 && (a.0, &a.1, a.2) == (b.0, &b.1, b.2));
-        numbers.len()
+        numbers
     }
 
     /// The published facts of a sequence from `first` to `last`, in the order of their numbers.

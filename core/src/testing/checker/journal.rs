@@ -77,6 +77,11 @@ impl State {
     }
 }
 
+/// Whether a station serves a reader, which has caught up.
+pub(super) fn is_idle(client: &Client, reader: SubscriptionId) -> bool {
+    (client.subscription(reader)).is_some_and(|it| it.carriers > 0 && reader_wait(&it).is_none())
+}
+
 fn reader_wait(status: &SubscriptionStatus) -> Option<&'static str> {
     Some(match status {
         _ if status.queued > 0 => "a reader has items that nobody has taken",

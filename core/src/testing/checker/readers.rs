@@ -4,28 +4,30 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::counts::Drops;
 use super::facts::{FactId, Item};
+use super::samples::Samples;
 use super::{Checker, Moment, RunRecord, Violation};
-use crate::collections::btree::BTreeMap;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::journal::{Fact, Run};
 use crate::wire::Positions;
 use crate::{NodeId, Notice, Subscribe, SubscriptionId};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Readers {
     all: Vec<Reader>,
     by_id: BTreeMap<(Run, SubscriptionId), usize>,
 }
 
 /// One subscription in one run.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Reader {
     pub(super) run: Run,
     id: SubscriptionId,
     /// `None` until the journal with the request has been read.
     pub(super) request: Option<Subscribe>,
-    /// The index of the reader that it resumes, and how many returned items that position covers.
-    parent: Option<(usize, usize)>,
+    /// The index of the reader that it resumes, and what that position covers.
+    parent: Option<(usize, Covered)>,
     pub(super) subscribed: Option<Moment>,
     /// When a station first accepted it.
     pub(super) accepted: Option<Moment>,
@@ -38,10 +40,21 @@ pub(super) struct Reader {
     /// between the two.
     pub(super) returned: Vec<(Moment, Item)>,
     pub(super) consumed: Vec<(Moment, Item)>,
+    pub(super) drops: Drops,
+    pub(super) samples: Samples,
     committed: usize,
-    /// The digest of each position, and how many returned items it covers.
-    positions: Vec<(u64, usize)>,
-    last_position: Vec<u8>,
+    /// By the digest of each position.
+    positions: BTreeMap<u64, Covered>,
+    /// The bytes of the last position, and its digest.
+    last_position: Option<(Vec<u8>, u64)>,
+}
+
+/// How many of a reader's returned items a position covers. A commit need not change the position,
+/// so that can be the position of several commits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Covered {
+    least: usize,
+    most: usize,
 }
 
 impl Reader {
@@ -63,17 +76,28 @@ impl Reader {
 
     /// A position also covers the notices that directly follow its commit.
     pub(super) fn add_position(&mut self, bytes: Vec<u8>) {
-        // An idle reader encodes the same position twice a second.
-        if bytes == self.last_position {
-            return;
-        }
         let later = self.returned[self.committed..].iter();
         let notices = later.take_while(|(_, item)| matches!(item, Item::Notice(_)));
-        let covered = self.committed + notices.count();
-        if let Ok(position) = Positions::decode(&bytes) {
-            self.positions.push((digest(&position), covered));
+        let count = self.committed + notices.count();
+        // An idle reader encodes the same position twice a second.
+        if (self.last_position.as_ref()).is_none_or(|(last, _)| *last != bytes) {
+            let position = Positions::decode(&bytes).ok();
+            self.last_position = position.map(|it| (bytes, digest(&it)));
         }
-        self.last_position = bytes;
+        if let Some((_, digest)) = self.last_position {
+            let covered = self.positions.entry(digest);
+            let (least, most) = (count, count);
+            covered.or_insert(Covered { least, most }).most = most;
+        }
+    }
+
+    pub(super) fn has_position(&self) -> bool {
+        !self.positions.is_empty()
+    }
+
+    /// Whether neither it nor its run has ended.
+    pub(super) fn runs(&self, checker: &Checker) -> bool {
+        !self.has_ended && !checker.runs[self.run.0].is_stopped
     }
 
     /// The notices that the application has consumed.
@@ -109,8 +133,16 @@ impl Reader {
     }
 
     /// Blames the driver if the client has returned an item that the application lacks.
-    pub(super) fn blame(&self, checker: &Checker, is_lacking: &dyn Fn(&Item) -> bool) -> String {
-        let Some((at, item)) = self.returned.iter().find(|(_, item)| is_lacking(item)) else {
+    pub(super) fn blame(
+        &self,
+        checker: &Checker,
+        is_lacking: &dyn Fn(Moment, &Item) -> bool,
+    ) -> String {
+        let Some((at, item)) = self
+            .returned
+            .iter()
+            .find(|(at, item)| is_lacking(*at, item))
+        else {
             return String::new();
         };
         let item = match item {
@@ -131,6 +163,10 @@ impl Readers {
         self.all.iter()
     }
 
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Reader> {
+        self.all.iter_mut()
+    }
+
     pub(super) fn find_or_add(&mut self, run: Run, id: SubscriptionId) -> &mut Reader {
         let index = *self.by_id.entry((run, id)).or_insert(self.all.len());
         if index == self.all.len() {
@@ -146,9 +182,11 @@ impl Readers {
                 queued: Vec::new(),
                 returned: Vec::new(),
                 consumed: Vec::new(),
+                drops: Drops::default(),
+                samples: Samples::default(),
                 committed: 0,
-                positions: Vec::new(),
-                last_position: Vec::new(),
+                positions: BTreeMap::new(),
+                last_position: None,
             });
         }
         &mut self.all[index]
@@ -187,29 +225,45 @@ impl Readers {
         runs: &[RunRecord],
         run: Run,
         request: &Subscribe,
-    ) -> Option<(usize, usize)> {
+    ) -> Option<(usize, Covered)> {
         let position = request.resume.as_deref();
         let wanted = digest(position.filter(|it| **it != Positions::default())?);
         let candidates = self.all.iter().enumerate().filter_map(|(index, it)| {
             let (realm, filter, sources) = it.request.as_ref()?.parts();
             let is_alike = runs[it.run.0].node == runs[run.0].node
                 && (realm, sources) == (request.realm, &request.sources);
-            let (_, covered) = it.positions.iter().find(|it| it.0 == wanted)?;
+            let covered = it.positions.get(&wanted)?;
             is_alike.then_some((filter == request.filter, index, *covered))
         });
         candidates.max().map(|(_, index, covered)| (index, covered))
     }
 
+    /// The readers that `reader` resumes, newest first.
+    fn chain(&self, reader: &Reader) -> impl Iterator<Item = (&Reader, Covered)> {
+        let parents = core::iter::successors(reader.parent, |(index, _)| self.all[*index].parent);
+        parents.map(|(index, covered)| (&self.all[index], covered))
+    }
+
     /// The readers that `reader` resumes, oldest first, each with the number of its returned items
-    /// that the next one's position covers.
+    /// that the next one's position surely covers.
     pub(super) fn ancestors(&self, reader: &Reader) -> Vec<(&Reader, usize)> {
-        let (mut chain, mut parent) = (Vec::new(), reader.parent);
-        while let Some((index, covered)) = parent {
-            chain.push((&self.all[index], covered));
-            parent = self.all[index].parent;
-        }
-        chain.reverse();
-        chain
+        let mut ancestors = Vec::from_iter(self.chain(reader).map(|(it, of)| (it, of.least)));
+        ancestors.reverse();
+        ancestors
+    }
+
+    /// The facts that the position of `reader` may cover.
+    pub(super) fn covered_facts(&self, reader: &Reader) -> BTreeSet<FactId> {
+        let items = (self.chain(reader)).flat_map(|(it, covered)| &it.returned[..covered.most]);
+        items.filter_map(|(_, item)| item.fact()).collect()
+    }
+
+    /// The readers that resume `reader`, directly or not.
+    pub(super) fn descendants<'a>(
+        &'a self,
+        reader: &'a Reader,
+    ) -> impl Iterator<Item = &'a Reader> {
+        (self.all.iter()).filter(|later| self.chain(later).any(|(it, _)| core::ptr::eq(it, reader)))
     }
 
     /// The readers that `reader` resumes, oldest first, and then itself.
@@ -235,14 +289,5 @@ pub(super) fn named_numbers(notice: &Notice) -> Option<(&crate::SequenceId, u64,
         Notice::Skipped { of, first, last } => Some((of, *first, *last)),
         Notice::Unopened { of, seq, .. } => Some((of, *seq, *seq)),
         _ => None,
-    }
-}
-
-/// How many facts a notice reports as missing without naming them.
-pub(super) fn unnamed_count(notice: &Notice) -> u64 {
-    match notice {
-        Notice::Dropped { count, .. } => *count,
-        Notice::Lagged { missed, .. } => *missed,
-        _ => 0,
     }
 }

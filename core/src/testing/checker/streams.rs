@@ -7,15 +7,16 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use super::counts::{Counts, unnamed_count};
 use super::facts::{FactId, Item, Known, Number, number};
-use super::readers::{Reader, named_numbers, unnamed_count};
+use super::readers::{Reader, named_numbers};
 use super::{Checker, Moment, SKEW_MS, Violation, World};
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::journal::Fact;
 use crate::{Mode, Notice, SequenceId, Subscribe, WallMs};
 
 /// A notice has a lower epoch only if the subscriber has guessed it.
-const FIRST_STATED_EPOCH: u64 = 1 << 32;
+pub(super) const FIRST_STATED_EPOCH: u64 = 1 << 32;
 
 pub(super) fn check(checker: &Checker) -> Vec<Violation> {
     let mut found = Vec::new();
@@ -44,11 +45,15 @@ struct Progress {
     skipped: u64,
     /// Whether the reader has said that it may have forgotten the sequence.
     is_forgotten: bool,
+    /// The number from which it has then continued.
+    continued: Option<u64>,
 }
 
 impl Progress {
-    fn forget(&mut self) {
-        (self.last, self.skipped, self.is_forgotten) = (None, 0, true);
+    /// "Facts that arrive twice": the subscriber has forgotten the sequence. It then knows nothing
+    /// of the numbers before the one from which it continues.
+    fn may_repeat(&self, fact: &Fact) -> bool {
+        self.is_forgotten && (!fact.is_numbered() || self.continued.is_none_or(|it| fact.seq < it))
     }
 }
 
@@ -62,7 +67,9 @@ struct Walk<'a> {
     /// How many facts the notices count without naming them, and how many holes have needed that.
     unnamed: u64,
     used: u64,
-    /// How many of the run's drops have explained a late fact.
+    /// Which facts those may be.
+    counts: Counts<'a>,
+    /// How many of the run's unnamed drops have explained a late fact.
     used_drops: usize,
     /// Whether the node's readers may have met more sequences than it remembers.
     may_forget: bool,
@@ -76,20 +83,22 @@ impl<'a> Walk<'a> {
         let run = &checker.runs[reader.run.0];
         let counts = reader.notices().map(|(_, notice)| unnamed_count(notice));
         // One `dropped` covers a burst, so it follows the next fact, and a crash can prevent it.
-        let pending = if run.is_stopped { run.drops.len() } else { 0 };
+        let pending = if run.is_stopped {
+            reader.drops.count
+        } else {
+            0
+        };
         Self {
             checker,
             reader,
             request,
             arrived: BTreeSet::new(),
             sequences: BTreeMap::new(),
-            unnamed: counts.fold(0, u64::saturating_add).max(pending as u64),
+            unnamed: counts.fold(0, u64::saturating_add).max(pending),
             used: 0,
+            counts: Counts::new(&checker.readers.lineage(reader)),
             used_drops: 0,
-            may_forget: checker.world.memory().is_some_and(|most| {
-                let readers = checker.readers.iter().filter(|it| it.run == reader.run);
-                readers.count() * checker.facts.count_sequences() > most.sequences
-            }),
+            may_forget: may_forget(checker, reader),
             is_inherited: true,
             found: Vec::new(),
         }
@@ -97,7 +106,7 @@ impl<'a> Walk<'a> {
 
     fn run(mut self) -> Vec<Violation> {
         for (ancestor, covered) in self.checker.readers.ancestors(self.reader) {
-            self.inherit(&ancestor.returned[..covered]);
+            self.inherit(ancestor, covered);
         }
         self.is_inherited = false;
         for (at, item) in &self.reader.consumed {
@@ -109,28 +118,38 @@ impl<'a> Walk<'a> {
         self.found
     }
 
-    fn inherit(&mut self, items: &[(Moment, Item)]) {
-        // `Client::commit`: in `as_arrives`, the next run may repeat a fact that overtook another.
-        let mut may_repeat = self.request.mode == Mode::AsArrives;
-        for (at, item) in items {
+    /// Learns the first `covered` items that the node has returned to an earlier reader.
+    fn inherit(&mut self, ancestor: &Reader, covered: usize) {
+        for (at, item) in &ancestor.returned[..covered] {
             if let Item::Notice(notice) = item {
                 self.unnamed = self.unnamed.saturating_add(unnamed_count(notice));
-                // "Facts that arrive twice": the position stays before a fact that the next run
-                // may get, except with `read`.
-                may_repeat |= !self.request.is_reading
-                    && matches!(**notice, Notice::Unopened { .. } | Notice::Dropped { .. });
             }
             self.step(*at, item);
         }
+        // "Facts that arrive twice": the position stays before a fact that the next run may get,
+        // so the facts of that publisher and topic repeat, except with `read`.
+        let unopened = ancestor.returned.iter().filter_map(|(_, item)| match item {
+            Item::Notice(notice) if matches!(**notice, Notice::Unopened { .. }) => {
+                notice.numbering().map(|of| (of.publisher, &*of.topic))
+            }
+            _ => None,
+        });
+        let dropped = ancestor.drops.numbers().map(|it| (it.0, &*it.1));
+        let withheld: BTreeSet<_> = unopened.chain(dropped).collect();
+        // `Client::commit`: in `as_arrives`, the next run may repeat a fact that overtook another.
+        let (facts, request) = (&self.checker.facts, self.request);
+        let may_repeat = |publisher, topic: &str| {
+            request.mode == Mode::AsArrives
+                || !request.is_reading && withheld.iter().any(|it| *it == (publisher, topic))
+        };
         // "Facts that arrive twice": a position has only the facts that belong to a sequence.
-        let facts = &self.checker.facts;
-        let numbered = self.arrived.iter().copied();
-        self.arrived = numbered
-            .filter(|id| facts[*id].fact.is_numbered())
-            .collect();
-        if may_repeat {
-            self.arrived = BTreeSet::new();
-            for progress in self.sequences.values_mut() {
+        let is_kept = |id: &FactId| {
+            let fact = &facts[*id].fact;
+            fact.is_numbered() && !may_repeat(fact.of.publisher, &fact.of.topic)
+        };
+        self.arrived = self.arrived.iter().copied().filter(is_kept).collect();
+        for ((publisher, topic, ..), progress) in self.sequences.iter_mut() {
+            if may_repeat(*publisher, topic) {
                 progress.last = None;
             }
         }
@@ -166,6 +185,11 @@ impl<'a> Walk<'a> {
 
     fn learn(&mut self, notice: &Notice) {
         let is_own = !self.is_inherited;
+        self.counts.learn(notice);
+        // The notice may replace a `resynced`, or the number 1 of a repeat.
+        if self.may_forget && matches!(notice, Notice::Lagged { .. }) {
+            (self.sequences.values_mut()).for_each(|progress| progress.continued = None);
+        }
         let Some(progress) = notice.numbering().map(|of| self.progress(of)) else {
             return;
         };
@@ -178,9 +202,19 @@ impl<'a> Walk<'a> {
                 progress.skipped = progress.skipped.max(*last)
             }
             // "What a subscriber forgets": it continues from the number that has appeared.
-            Notice::Resynced { .. } => progress.forget(),
+            Notice::Resynced { of } => self.forget(of),
             _ => {}
         }
+    }
+
+    /// Each fact of the sequence may now come once more.
+    fn forget(&mut self, of: &SequenceId) {
+        for known in self.checker.facts.numbered(of, 1, u64::MAX) {
+            self.arrived.remove(&known.id);
+        }
+        let progress = self.progress(of);
+        (progress.last, progress.skipped) = (None, 0);
+        (progress.is_forgotten, progress.continued) = (true, None);
     }
 
     fn progress(&mut self, of: &SequenceId) -> &mut Progress {
@@ -205,7 +239,7 @@ impl<'a> Walk<'a> {
         // "Facts that arrive twice": if the repeat of a forgotten sequence begins at number 1, no
         // `resynced` precedes it.
         if self.may_forget && fact.seq == 1 && self.has_had_sequence(&fact.of) {
-            self.progress(&fact.of).forget();
+            self.forget(&fact.of);
         }
         if !self.arrived.insert(id) {
             // "Facts that arrive twice": the subscriber has forgotten the sequence, or its clock is
@@ -214,12 +248,11 @@ impl<'a> Walk<'a> {
             let is_set_back = at.clock < latest && fact.expiry() < latest;
             // Without an epoch, only the table of recent publications shows a copy.
             let is_evicted = fact.of.epoch == 0
-                && (self.checker.world.memory())
-                    .is_some_and(|most| self.checker.facts.count() > most.publications);
-            if !is_set_back && !is_evicted && !self.progress(&fact.of).is_forgotten {
-                return self.report(2, at, fact, " a second time");
-            }
-            if !self.progress(&fact.of).is_forgotten {
+                && self.checker.facts.count() > self.checker.limits(self.reader.run).dedup_entries;
+            if !self.progress(&fact.of).may_repeat(fact) {
+                if !is_set_back && !is_evicted {
+                    self.report(2, at, fact, " a second time");
+                }
                 return;
             }
         }
@@ -248,10 +281,10 @@ impl<'a> Walk<'a> {
                 .published
                 .is_some_and(|published| !at.precedes(published))
                 && (known.fact.of.epoch > fact.of.epoch
-                    || self.unnamed > 0
+                    || self.unnamed > 0 && self.counts.may_include(&known.fact)
                     || self.may_pass_over(at, known))
         };
-        if !self.checker.facts.onwards(fact).iter().any(explains) && !self.use_drop(at) {
+        if !self.checker.facts.onwards(fact).iter().any(explains) && !self.use_drop(at, fact) {
             self.report(
                 3,
                 at,
@@ -262,8 +295,11 @@ impl<'a> Walk<'a> {
     }
 
     /// "Late facts": the copy of a dropped fact is late, and may take back its notice. Returns
-    /// whether an earlier drop is left to explain one such copy.
-    fn use_drop(&mut self, at: Moment) -> bool {
+    /// whether the reader has dropped this fact. A drop that names no fact explains one such copy.
+    fn use_drop(&mut self, at: Moment, fact: &Fact) -> bool {
+        if self.counts.was_dropped(fact, at) {
+            return true;
+        }
         let drops = &self.checker.runs[self.reader.run.0].drops;
         let next = drops.get(self.used_drops).filter(|_| !self.is_inherited);
         let is_left = next.is_some_and(|dropped| !at.precedes(*dropped));
@@ -304,6 +340,7 @@ impl<'a> Walk<'a> {
         }
         let progress = self.progress(&fact.of);
         progress.last = Some(fact.seq);
+        progress.continued.get_or_insert(fact.seq);
         progress.covered.retain(|(_, last)| *last > fact.seq);
     }
 
@@ -328,20 +365,27 @@ impl<'a> Walk<'a> {
             return;
         }
         let mut covered = self.progress(&fact.of).covered.clone();
+        let mut counted = Vec::new();
         for known in self.checker.facts.numbered(&fact.of, first, last) {
+            let seq = known.fact.seq;
             if self.may_pass_over(at, known) {
-                covered.push((known.fact.seq, known.fact.seq));
+                covered.push((seq, seq));
+            } else if self.counts.may_include(&known.fact) {
+                counted.push((seq, seq));
             }
         }
+        counted.extend(&covered);
         let Some((lowest, count)) = uncovered(covered, first, last) else {
             return;
         };
-        if self.used.saturating_add(count) <= self.unnamed {
+        let uncounted = uncovered(counted, first, last).filter(|_| !self.counts.has_lost_notices);
+        let lowest = uncounted.map_or(lowest, |(lowest, _)| lowest);
+        if uncounted.is_none() && self.used.saturating_add(count) <= self.unnamed {
             self.used += count;
             return;
         }
         let facts = &self.checker.facts;
-        let blame = self.reader.blame(self.checker, &|item| match item {
+        let blame = self.reader.blame(self.checker, &|_, item| match item {
             Item::Fact { id, .. } => facts[*id].fact.number() == number(&fact.of, lowest),
             Item::Notice(notice) => named_numbers(notice).is_some_and(|(of, first, last)| {
                 *of == fact.of && (first..=last).contains(&lowest)
@@ -381,6 +425,15 @@ impl<'a> Walk<'a> {
             self.found.push(violation);
         }
     }
+}
+
+/// Whether the readers of a run, or of one that it resumes, may have met more sequences than their
+/// node remembers.
+fn may_forget(checker: &Checker, reader: &Reader) -> bool {
+    let sequences = checker.facts.count_sequences();
+    checker.readers.lineage(reader).iter().any(|it| {
+        checker.count_subscriptions(it.run) * sequences > checker.limits(it.run).resting_lanes
+    })
 }
 
 /// The lowest number from `first` to `last` that no range covers, and how many there are. Peers

@@ -1,16 +1,21 @@
 //! What only the test knows: the stations, the members of the realm, and the faults.
 
+mod clocks;
+
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt::Write;
 
+use self::clocks::Errors;
 use super::facts::Known;
 use crate::journal::Fact;
-use crate::{Duration, NodeId, RealmId, Sources, Subscribe, WallMs, topic};
+use crate::{
+    ClientLimits, Duration, NodeId, RealmId, Sources, StationLimits, Subscribe, WallMs, topic,
+};
 
 /// How long the effects of an outage can outlast it, through backoffs and timeouts.
-const RECOVERY_MS: u64 = 60_000;
+pub(super) const RECOVERY_MS: u64 = 60_000;
 /// How long a station distrusts its clock after a jump.
 const DISTRUST_MS: u64 = 3_600_000;
 /// A message lists this many faults at most.
@@ -56,13 +61,6 @@ struct Node {
     invited: Option<WallMs>,
 }
 
-/// The limits `resting_lanes` and `dedup_entries` of a node.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Memory {
-    pub(super) sequences: usize,
-    pub(super) publications: usize,
-}
-
 /// The setting of a test, and its faults. All times are true ones.
 #[derive(Debug)]
 pub struct World {
@@ -70,7 +68,9 @@ pub struct World {
     stations: Vec<NodeId>,
     kept: Vec<(RealmId, Duration)>,
     private_realm: Option<RealmId>,
-    memory: Option<Memory>,
+    /// The limits of a node whose journal does not show its own.
+    node_limits: ClientLimits,
+    station_limits: StationLimits,
     nodes: Vec<Node>,
     faults: Vec<FaultRecord>,
     last_change: Option<WallMs>,
@@ -85,7 +85,8 @@ impl World {
             stations: Vec::new(),
             kept: Vec::new(),
             private_realm: None,
-            memory: None,
+            node_limits: ClientLimits::default(),
+            station_limits: StationLimits::default(),
             nodes: Vec::new(),
             faults: Vec::new(),
             last_change: None,
@@ -102,13 +103,22 @@ impl World {
         self.kept.push((realm, age));
     }
 
-    /// Says how many silent sequences and how many publications a node remembers, if a test can
-    /// exceed those limits.
+    /// Says how many silent sequences and how many publications a node remembers, unless its
+    /// journal shows its limits.
     pub fn limit_memory(&mut self, sequences: usize, publications: usize) {
-        self.memory = Some(Memory {
-            sequences,
-            publications,
-        });
+        self.node_limits.resting_lanes = sequences;
+        self.node_limits.dedup_entries = publications;
+    }
+
+    /// Records the limits with which a station starts. The lowest so far count for all stations.
+    pub fn limit_stations(&mut self, limits: &StationLimits) {
+        let own = &mut self.station_limits;
+        own.claims_per_peer = own.claims_per_peer.min(limits.claims_per_peer);
+        own.peer_ring_bytes = own.peer_ring_bytes.min(limits.peer_ring_bytes);
+        own.peer_ring_items = own.peer_ring_items.min(limits.peer_ring_items);
+        own.ring_bytes = own.ring_bytes.min(limits.ring_bytes);
+        own.ring_items = own.ring_items.min(limits.ring_items);
+        own.topics = own.topics.min(limits.topics);
     }
 
     /// Names a node or a station in messages.
@@ -196,8 +206,16 @@ impl World {
         self.nodes.iter().find(|node| node.id == id)
     }
 
-    pub(super) fn memory(&self) -> Option<Memory> {
-        self.memory
+    pub(super) fn node_limits(&self) -> &ClientLimits {
+        &self.node_limits
+    }
+
+    pub(super) fn station_limits(&self) -> &StationLimits {
+        &self.station_limits
+    }
+
+    pub(super) fn count_stations(&self) -> usize {
+        self.stations.len()
     }
 
     pub(super) fn is_mesh(&self) -> bool {
@@ -217,8 +235,8 @@ impl World {
     ///
     /// history.md, "Wrong clocks": entries can expire early by a station's wrong clock.
     pub(super) fn still_keeps(&self, realm: RealmId, since: WallMs, date: WallMs) -> bool {
-        let errors = self.clock_errors(None, date);
-        let age = date.since(since).saturating_add(errors.1 - errors.0);
+        let Errors { behind, ahead } = self.station_errors(date);
+        let age = date.saturating_add(behind + ahead).since(since);
         let age = Duration::from_millis(age.max(0).unsigned_abs());
         self.kept.iter().any(|it| it.0 == realm && age < it.1)
     }
@@ -273,13 +291,27 @@ impl World {
             .any(|it| it.fault == Fault::Outage && it.from <= to && it.to.is_none_or(lasts))
     }
 
-    /// Whether a clock was wrong, or had just been corrected, between `from` and `to`.
-    ///
-    /// "What the promise assumes": a wrong clock can lose facts, with a notice.
-    pub(super) fn had_wrong_clock(&self, from: WallMs, to: WallMs) -> bool {
-        self.nodes
-            .iter()
-            .any(|node| self.was_clock_wrong(node.id, from, to))
+    /// The errors that the stations' clocks have had by `date`. Their logs keep the wrong times.
+    pub(super) fn station_errors(&self, date: WallMs) -> Errors {
+        self.errors_between(&self.stations, WallMs::new(0), date)
+    }
+
+    /// Whether a station may have accepted a fact within the window of a gap, which the reader on
+    /// `node` has got at `date`. The window is in the time of the clocks on the fact's way.
+    pub(super) fn is_in_window(
+        &self,
+        known: &Known,
+        node: NodeId,
+        (from, to): (WallMs, WallMs),
+        date: WallMs,
+    ) -> bool {
+        let Some((published, accepted)) = known.published.zip(known.accepted) else {
+            return false;
+        };
+        let hosts = self.stations_and(&[node, known.fact.of.publisher]);
+        let Errors { behind, ahead } = self.errors_between(&hosts, published.date, date);
+        let from = (self.earliest_date(&hosts, from, date)).min(from.saturating_sub(ahead));
+        from <= accepted.date && published.date.saturating_sub(behind) <= to
     }
 
     /// Whether each station of a mesh has surely copied a fact by `date`.
@@ -300,20 +332,23 @@ impl World {
     /// and not always across an outage.
     fn may_refuse_by_date(&self, station: NodeId, from: WallMs, to: WallMs) -> bool {
         let mut jumps = self.jumps(Some(station), to);
-        self.was_clock_wrong(station, from, to)
+        self.had_wrong_clock(&[station], from, to)
             && jumps.next().is_some_and(|(first, ..)| {
                 first.saturating_add(DISTRUST_MS) <= to || self.had_outage(first.min(from), to)
             })
     }
 
-    fn was_clock_wrong(&self, host: NodeId, from: WallMs, to: WallMs) -> bool {
-        let last = self.jumps(Some(host), to).last();
-        last.is_some_and(|(at, _, shown)| shown != at || from <= at.saturating_add(RECOVERY_MS))
+    /// The time of the backup, and that of the restore, for each restore of a station.
+    pub(super) fn restores(&self) -> impl Iterator<Item = (WallMs, WallMs)> {
+        self.faults.iter().filter_map(|it| match it.fault {
+            Fault::Restore(backup) => Some((backup, it.from)),
+            _ => None,
+        })
     }
 
-    /// Whether a station was restored from a backup by `date`.
-    pub(super) fn had_restore(&self, date: WallMs) -> bool {
-        (self.faults.iter()).any(|it| matches!(it.fault, Fault::Restore(_)) && it.from <= date)
+    /// Whether a restore, or the recovery from one, has overlapped the time from `from` to `to`.
+    pub(super) fn had_restore(&self, from: WallMs, to: WallMs) -> bool {
+        (self.restores()).any(|(_, at)| at <= to && from <= at.saturating_add(RECOVERY_MS))
     }
 
     /// Whether a restore may have removed a fact by `date`.
@@ -321,43 +356,10 @@ impl World {
     /// "The end of a run, or a whole run": a station that is restored from a backup loses
     /// publications without knowing.
     pub(super) fn may_have_undone(&self, known: &Known, date: WallMs) -> bool {
-        self.faults.iter().any(|it| match it.fault {
-            Fault::Restore(backup) if it.from <= date => {
-                known.published.is_some_and(|at| at.date <= it.from)
-                    && known.accepted.is_none_or(|at| backup <= at.date)
-            }
-            _ => false,
-        })
-    }
-
-    /// The least and the greatest error that the clock of `host`, or else any clock, has had by
-    /// `date`, in milliseconds.
-    pub(super) fn clock_errors(&self, host: Option<NodeId>, date: WallMs) -> (i64, i64) {
-        let mut errors = (0, 0);
-        for (at, _, to) in self.jumps(host, date) {
-            errors = (to.since(at).min(errors.0), to.since(at).max(errors.1));
-        }
-        errors
-    }
-
-    /// The latest time that a node's clock has shown by `date`, when it shows `clock`.
-    pub(super) fn latest_clock(&self, node: NodeId, date: WallMs, clock: WallMs) -> WallMs {
-        (self.jumps(Some(node), date)).fold(clock, |latest, (_, from, _)| latest.max(from))
-    }
-
-    /// The true time of each jump, and what the clock showed before and after it.
-    fn jumps(
-        &self,
-        of: Option<NodeId>,
-        date: WallMs,
-    ) -> impl Iterator<Item = (WallMs, WallMs, WallMs)> {
-        self.faults.iter().filter_map(move |it| match it.fault {
-            Fault::Clock { host, from, to }
-                if it.from <= date && of.is_none_or(|of| of == host) =>
-            {
-                Some((it.from, from, to))
-            }
-            _ => None,
+        self.restores().any(|(backup, restored)| {
+            restored <= date
+                && known.published.is_some_and(|at| at.date <= restored)
+                && known.accepted.is_none_or(|at| backup <= at.date)
         })
     }
 }

@@ -9,13 +9,8 @@ use super::clock::true_date;
 use super::random::{Event, RandomFaults, Targets};
 use super::watch::{Outage, inspect};
 use super::{Host, Links, Testbed};
-use crate::testing::checker::{Fault, State, Violation};
-use crate::{Duration, Endpoint, Item, SubscriptionId, WallMs};
-
-/// How long after a fault a copy or a notice may still come, from a station that is dialled again.
-const CALM_MS: u64 = 30_000;
-/// How long a missing fact or value has to arrive, or to get its notice.
-const OVERDUE_MS: u64 = 60_000;
+use crate::testing::checker::{CALM_MS, Fact, Fault, Forgery, OVERDUE_MS, State, Violation};
+use crate::{Duration, Endpoint, Item, Notice, SubscriptionId, WallMs};
 
 /// Why [`Testbed::check`] has failed. Its message names the rule, the reader and the fact, and
 /// lists the faults before it. Times count from the start of the bed.
@@ -74,7 +69,8 @@ impl Testbed {
     /// Checks the promise for all readers and views since the start of the bed. The
     /// [module](super#what-is-checked) lists the rules.
     ///
-    /// Call it while the readers still run, because one that has ended is owed nothing more.
+    /// Call it while the readers still run, because one that has ended is owed only what was
+    /// overdue by then.
     ///
     /// # Errors
     /// A rule is broken, the bed has not [settled](Self::is_settled), or no fact has reached a
@@ -257,4 +253,19 @@ pub fn violations(bed: &Testbed) -> Result<Vec<Violation>, CheckError> {
         return Err(CheckError(text.into()));
     }
     Ok(found)
+}
+
+/// Falsifies the bed's record in each way that `Checker::falsify` describes, and leaves it as it
+/// was.
+///
+/// # Errors
+/// The honest record does not pass.
+pub fn falsify(
+    bed: &mut Testbed,
+    forge: &dyn Fn(&Fact) -> Option<Notice>,
+) -> Result<Vec<Forgery>, CheckError> {
+    bed.check()?;
+    let states = bed.settled_states().map_err(CheckError)?;
+    let date = true_date(bed.network.time());
+    Ok(bed.network.watch.checker.falsify(date, &states, forge))
 }

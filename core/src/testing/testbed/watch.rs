@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::clock::{Clock, true_date};
 use super::host::{Host, Links};
-use crate::collections::btree::BTreeMap;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::testing::checker::{Checker, Fault, FaultId, Run, Seen, State, World, take_journal};
 use crate::{Endpoint, Instant, Item, NodeId, Now, SubscriptionId};
 
@@ -27,6 +27,8 @@ pub(super) struct Watch {
     pub(super) checker: Checker,
     /// The nodes that run.
     runs: BTreeMap<Host, Running>,
+    /// The nodes that have ever run.
+    nodes: BTreeSet<Host>,
     outages: Vec<(Outage, FaultId)>,
 }
 
@@ -42,12 +44,14 @@ impl Watch {
         Self {
             checker: Checker::new(world),
             runs: BTreeMap::new(),
+            nodes: BTreeSet::new(),
             outages: Vec::new(),
         }
     }
 
     pub(super) fn start_run(&mut self, host: Host, id: NodeId) -> Run {
         let (run, state) = (self.checker.start_run(id), None);
+        self.nodes.insert(host);
         self.runs.insert(host, Running { run, state });
         run
     }
@@ -66,7 +70,18 @@ impl Watch {
     /// Reads what one of the bed's endpoints has written at this time.
     pub(super) fn read_journal(&mut self, time: Instant, endpoint: &mut Endpoint) {
         let journal = take_journal(endpoint.client_mut());
+        let run = journal.run;
         self.checker.read_journal(journal, &|_| true_date(time));
+        if let Some(run) = run {
+            self.sample(run, time, endpoint);
+        }
+    }
+
+    /// A node that is stopped keeps no fact from another's reader. Any other outage may.
+    fn sample(&mut self, run: Run, time: Instant, endpoint: &Endpoint) {
+        let is_harmless = |it| matches!(it, Outage::Stopped(host) if self.nodes.contains(&host));
+        let has_outage = !self.outages.iter().all(|(outage, _)| is_harmless(*outage));
+        (self.checker).sample(run, endpoint, true_date(time), has_outage);
     }
 
     /// Reads what the endpoint of a node that was taken over has written since the last call.
@@ -81,6 +96,7 @@ impl Watch {
         let Some(run) = journal.run else { return false };
         let date_of = |now: Now| true_date(clock.true_time(now.mono).min(time));
         self.checker.read_late_journal(journal, &date_of);
+        self.sample(run, time, endpoint);
         if let Some(running) = self.runs.get_mut(&host).filter(|it| it.run == run) {
             running.state = Some(inspect(&self.checker, run, endpoint));
         }
