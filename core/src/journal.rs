@@ -5,20 +5,35 @@
 //! macro `record!`, which then expands to nothing.
 
 #[cfg(feature = "testbed")]
+mod calls;
+#[cfg(feature = "testbed")]
 mod entries;
 #[cfg(feature = "testbed")]
 mod items;
+#[cfg(feature = "testbed")]
+mod service;
+#[cfg(feature = "testbed")]
+mod submissions;
+#[cfg(feature = "testbed")]
+mod views;
 
 #[cfg(feature = "testbed")]
 pub use self::entries::{Entry, Journal, Run};
 #[cfg(feature = "testbed")]
 pub use self::items::{Fact, Seen};
+#[cfg(feature = "testbed")]
+pub use self::{
+    calls::CallEntry,
+    service::{Label, ServiceEntry},
+    submissions::{SubmissionEntry, Submitted},
+    views::ViewState,
+};
 
 /// Writes one entry to the journal of a *keeper*, if it keeps one.
 ///
 /// A keeper has the method `journal`, which returns its time and its journal. The entry is an
 /// `Entry` or an `Option` of one. It is evaluated only if there is a journal, and it can name
-/// `Entry`, `Fact` and `Seen` without importing them.
+/// the types of this module without importing them.
 ///
 /// - `record!(keeper, entry)` uses the keeper's time.
 /// - `record!(keeper, now, entry)` is for a caller that knows a later time.
@@ -35,7 +50,7 @@ macro_rules! record {
     ($keeper:expr, $now:expr, $entry:expr) => {
         if $keeper.journal().1.is_kept() {
             #[allow(unused_imports, reason = "an entry needs only some of them")]
-            use $crate::journal::{Entry, Fact, Seen};
+            use $crate::journal::*;
             let (now, entry) = ($now, $entry);
             $keeper.journal().1.write(now, entry);
         }

@@ -23,7 +23,7 @@ pub mod backbone {
 /// The checker of the promise, for tests and fuzz targets that do not use `Testbed::check`.
 #[cfg(feature = "testbed")]
 pub mod checker {
-    pub use crate::testbed::checks::{falsify, violations};
+    pub use crate::testbed::checks::{falsify, unexplained_failures, violations};
     pub use crate::testing::checker::*;
 }
 

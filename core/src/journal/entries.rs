@@ -1,11 +1,16 @@
 //! A journal, and the kinds of its entries.
 
 use alloc::boxed::Box;
+use alloc::string::ToString;
 use alloc::vec::Vec;
+use core::fmt::Display;
 
 use super::items::{Fact, Seen};
+use super::{CallEntry, ServiceEntry, SubmissionEntry, Submitted, ViewState};
 use crate::latest::{Change, ViewId};
-use crate::{ClientLimits, Delivery, Item, NodeId, Now, Subscribe, SubscriptionId, Ticket};
+use crate::{
+    Accepted, ClientLimits, Delivery, Item, NodeId, Now, Subscribe, SubscriptionId, Ticket,
+};
 
 /// Names the time from one start of a node to its stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,6 +46,8 @@ impl Journal {
 pub enum Entry {
     /// A station has accepted a subscription.
     Accepted(SubscriptionId),
+    /// Something has happened to a call.
+    Call(CallEntry),
     /// The application has committed the items that were returned so far.
     Committed(SubscriptionId),
     /// A reader has dropped this verified fact. Its notice may come later.
@@ -59,21 +66,46 @@ pub enum Entry {
     Queued(SubscriptionId, Fact),
     /// The client has returned an item to its driver.
     Returned(SubscriptionId, Seen),
+    /// A station has served a node.
+    Service(ServiceEntry),
     /// A publication has its outcome, which says whether a station has accepted it.
     Settled(Ticket, bool),
     /// The client has started with these limits, and with frames of up to this many bytes.
     Started(Box<ClientLimits>, u32),
+    /// Something has happened to a submission.
+    Submission(SubmissionEntry),
     /// The application has subscribed.
     Subscribed(SubscriptionId, Box<Subscribe>),
     /// A reader has dropped a publication of this publisher without verifying it.
     Unverified(SubscriptionId, NodeId),
     /// The application has taken a change of a view.
     ViewChanged(ViewId, Change),
+    /// A view has told its application that it has no further change.
+    ViewDrained(ViewState),
     /// The application has opened a view.
     ViewOpened(ViewId, Box<Subscribe>),
+    /// A view has taken what has arrived, and has run its timers.
+    ViewUpdated(ViewState),
 }
 
 impl Entry {
+    pub(crate) fn submitted(id: u64, request: Submitted) -> Self {
+        Self::Submission(SubmissionEntry::Made(id, request))
+    }
+
+    pub(crate) fn passed(id: u64, ticket: Ticket) -> Self {
+        Self::Submission(SubmissionEntry::Passed(id, ticket))
+    }
+
+    pub(crate) fn settled(id: u64, result: &Result<Accepted, impl Display>) -> Self {
+        let result = result.as_ref().map(drop).map_err(ToString::to_string);
+        Self::Submission(SubmissionEntry::Settled(id, result))
+    }
+
+    pub(crate) fn closed(has_waited: bool) -> Self {
+        Self::Submission(SubmissionEntry::Closed(has_waited))
+    }
+
     pub(crate) fn returned(id: SubscriptionId, item: &Item) -> Option<Self> {
         Some(Self::Returned(id, Seen::of(item)?))
     }

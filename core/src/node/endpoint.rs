@@ -60,6 +60,8 @@ pub(crate) mod driver_log;
 pub(crate) mod epoch_blocks;
 mod epochs;
 mod error;
+#[cfg(feature = "testbed")]
+mod journal;
 mod links;
 pub(crate) mod plumbing;
 mod positions;
@@ -87,6 +89,7 @@ use self::settings::Resolve;
 pub use self::settings::{Address, Settings};
 pub use self::step::{Step, Store, Submission};
 use self::waits::{expect_waiting_calls, is_finish_over};
+use crate::journal::record;
 use crate::pump::parts::{MAX_SLEEP, Next, Parts};
 use crate::tls::{TlsFault, TlsFaults};
 use crate::wire::wrapper::Wrapper;
@@ -177,8 +180,11 @@ impl Endpoint {
         if self.finishing.is_some() {
             return Err(Error::Refused(Refusal::Closed));
         }
+        record!(self, let copy = self.submitted(&request));
         let submitted = self.sending.submit(&mut self.links, now, request);
-        submitted.map_err(Error::Refused)
+        let id = submitted.map_err(Error::Refused)?;
+        record!(self, now, copy.map(|it| Entry::submitted(id.0, it)));
+        Ok(id)
     }
 
     /// Reads the facts that `sources` publish from now on, as [`Step::Item`]s. After an outage, the
@@ -303,6 +309,7 @@ impl Endpoint {
         for reader in self.positions.readers() {
             self.stop_reading(now, reader);
         }
+        record!(self, now, Entry::closed(self.finishing.is_some()));
         self.finishing = None;
         self.client_mut().close(now);
     }
@@ -358,7 +365,9 @@ impl Endpoint {
                 Next::Other(Action::Settle { ticket, outcome })
                     if let Some(id) = self.sending.settle(ticket) =>
                 {
-                    return Step::Settled(id, outcome.accepted().map_err(Error::NotAccepted));
+                    let result = outcome.accepted().map_err(Error::NotAccepted);
+                    record!(self, now, Entry::settled(id.0, &result));
+                    return Step::Settled(id, result);
                 }
                 Next::Other(Action::Ask { ask, question, .. }) if self.resolver.is_some() => {
                     if let Some(answer) = self.resolver.as_mut().and_then(|it| it.resolve(question))
@@ -372,7 +381,9 @@ impl Endpoint {
                     // The wait for outcomes begins when the client has the last submission.
                     self.finishing = self.finishing.map(|_| now.mono);
                     if let Some((id, refusal)) = self.sending.retry(&mut self.links, now) {
-                        return Step::Settled(id, Err(Error::Refused(refusal)));
+                        let result = Err(Error::Refused(refusal));
+                        record!(self, now, Entry::settled(id.0, &result));
+                        return Step::Settled(id, result);
                     }
                 }
                 Next::Idle if self.is_ready_to_close(now) => self.close(now),
@@ -464,11 +475,6 @@ impl Endpoint {
             Store::Epoch(_) => self.links.epochs = Epochs::Idle,
             Store::Position(id, _) => self.positions.handle_answer(id, None),
         }
-    }
-
-    #[cfg(feature = "testbed")]
-    pub(crate) fn has_waiting_submissions(&self) -> bool {
-        self.sending.has_waiting()
     }
 
     fn start_link(

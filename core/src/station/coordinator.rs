@@ -24,6 +24,8 @@ mod crowds;
 pub(crate) mod driver_calls;
 mod exchange;
 mod input;
+#[cfg(feature = "testbed")]
+mod journal;
 mod logs;
 mod mesh;
 mod own;
@@ -143,6 +145,8 @@ pub struct Station {
     /// Set by the simulator, which cannot see on the wire when a parked publication is decided.
     #[cfg(feature = "sim")]
     pub(crate) decisions: Option<alloc::vec::Vec<crate::station::decision::Decision>>,
+    #[cfg(feature = "testbed")]
+    journal: crate::journal::Journal,
 }
 
 impl Station {
@@ -187,6 +191,8 @@ impl Station {
             sweep_deadline: None,
             #[cfg(feature = "sim")]
             decisions: None,
+            #[cfg(feature = "testbed")]
+            journal: crate::journal::Journal::new(None),
             entropy,
             config,
         };

@@ -481,6 +481,11 @@ impl Records {
         while self.next_ended_membership(now).is_some() {}
     }
 
+    #[cfg(feature = "testbed")]
+    pub(super) fn admits_only_members(&self, realm: RealmId) -> bool {
+        self.access.admits_only_members(realm)
+    }
+
     pub(super) fn rules_digest(&self) -> &[u8; 32] {
         &self.access.digest
     }

@@ -11,10 +11,14 @@
 //! | 6: each fact that is owed arrives, or a notice covers it | `losses`, `samples` | yes |
 //! | 7: views | `views` | yes |
 //! | 8: each notice of loss has a cause | `notices`, `limits` | yes |
+//! | 9: submissions | `submissions` | yes |
+//! | 10: refusals | `refusals` | yes |
+//! | 11: calls | `calls` | yes |
 //!
 //! Each excuse quotes the manual, and covers one fact or one window. Do not add an excuse unless
 //! the manual has it.
 
+mod calls;
 mod counts;
 mod facts;
 mod forgery;
@@ -23,8 +27,10 @@ mod limits;
 mod losses;
 mod notices;
 mod readers;
+mod refusals;
 mod samples;
 mod streams;
+mod submissions;
 mod views;
 mod world;
 
@@ -33,15 +39,21 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
+use self::calls::Calls;
 use self::facts::Facts;
 pub use self::forgery::Forgery;
 pub use self::journal::{State, keep_journal, take_journal};
 use self::readers::Readers;
+use self::refusals::Refusals;
+use self::submissions::Submissions;
 use self::views::Views;
 pub use self::world::{Fault, FaultId, World};
-pub use crate::journal::{Entry, Fact, Journal, Run, Seen};
+pub use crate::journal::{
+    CallEntry, Entry, Fact, Journal, Label, Run, Seen, ServiceEntry, SubmissionEntry, Submitted,
+    ViewState,
+};
 use crate::wire::DEFAULT_MAX_FRAME;
-use crate::{Client, ClientLimits, NodeId, Now, SubscriptionId, WallMs};
+use crate::{Client, ClientLimits, NodeId, Now, RealmId, SubscriptionId, WallMs};
 
 /// The difference between clocks that the promise tolerates, in milliseconds.
 const SKEW_MS: u64 = 5 * 60 * 1000;
@@ -58,6 +70,9 @@ pub struct Checker {
     facts: Facts,
     readers: Readers,
     views: Views,
+    submissions: Submissions,
+    refusals: Refusals,
+    calls: Calls,
     /// By `Run`.
     runs: Vec<RunRecord>,
     /// Counts the inputs, which orders those of one millisecond.
@@ -105,15 +120,15 @@ impl Moment {
 /// One breach of a rule.
 #[derive(Clone, Debug)]
 pub struct Violation {
-    /// From 1 to 8.
+    /// From 1 to 11.
     pub rule: u8,
-    /// The node of the reader or view.
+    /// The node of the reader, view, submission or call.
     pub node: NodeId,
     /// The true time of the breach. For something missing, it is the time from which it was due.
     pub date: WallMs,
     /// The fact concerned, if there is a single one.
     pub fact: Option<Fact>,
-    /// Names the reader, and says what is wrong.
+    /// Names that party, and says what is wrong.
     pub text: String,
 }
 
@@ -127,7 +142,10 @@ impl fmt::Display for Violation {
             5 => "no fact outlives its time to live",
             6 => "a fact arrives or a notice covers it",
             7 => "a view has the last write",
-            _ => "a notice of loss has a cause",
+            8 => "a notice of loss has a cause",
+            9 => "submissions keep their order, and their results are true",
+            10 => "a node that is no member is refused",
+            _ => "a call runs once, and its result is true",
         };
         write!(f, "rule {} ({rule}) is broken: {}", self.rule, self.text)
     }
@@ -142,6 +160,9 @@ impl Checker {
             facts: Facts::default(),
             readers: Readers::default(),
             views: Views::default(),
+            submissions: Submissions::default(),
+            refusals: Refusals::default(),
+            calls: Calls::default(),
             runs: Vec::new(),
             inputs: 0,
             largest_payload: 0,
@@ -197,9 +218,27 @@ impl Checker {
 
     fn read_entry(&mut self, run: Run, at: Moment, entry: Entry) {
         let (facts, readers) = (&mut self.facts, &mut self.readers);
+        let host = (run, self.runs[run.0].node);
         match entry {
-            Entry::Published(ticket, fact) => facts.publish(at, fact, ticket.map(|it| (run, it))),
-            Entry::Settled(ticket, is_accepted) => facts.settle(at, (run, ticket), is_accepted),
+            Entry::Published(ticket, fact) => {
+                if let Some(ticket) = ticket {
+                    self.submissions
+                        .publish((run, ticket), facts.add(fact.clone()));
+                }
+                facts.publish(at, fact, ticket.map(|it| (run, it)));
+            }
+            Entry::Settled(ticket, is_accepted) => {
+                self.submissions.settle((run, ticket), is_accepted);
+                facts.settle(at, (run, ticket), is_accepted);
+            }
+            Entry::Submission(entry) => self.submissions.read(run, at, entry),
+            Entry::Service(entry) => {
+                if let ServiceEntry::Decided(label, decision) = &entry {
+                    self.submissions.decide(label, *decision);
+                }
+                self.refusals.read(host, at, entry);
+            }
+            Entry::Call(entry) => self.calls.read(host, at, entry),
             Entry::Subscribed(id, request) => {
                 readers.subscribe(&self.runs, (run, id), at, *request);
             }
@@ -225,9 +264,20 @@ impl Checker {
             Entry::Ended(id) => readers.update(run, id, |it| it.has_ended = true),
             Entry::ViewOpened(id, request) => {
                 self.runs[run.0].views += 1;
-                self.views.open(run, id, *request);
+                self.views.open(run, id, at, *request);
             }
-            Entry::ViewChanged(id, change) => self.views.change(run, id, at, change, facts),
+            Entry::ViewChanged(id, change) => {
+                self.views
+                    .update(run, id, |it| it.change(at, change, facts));
+            }
+            Entry::ViewDrained(state) => {
+                self.views
+                    .update(run, state.id, |it| it.compare(at, &state, facts));
+            }
+            Entry::ViewUpdated(state) => {
+                self.views
+                    .update(run, state.id, |it| it.handle_update(at, state, facts));
+            }
         }
     }
 
@@ -240,6 +290,17 @@ impl Checker {
         if is_accepted {
             self.facts.accept(at, id);
         }
+    }
+
+    /// Records the members of a realm whose tombstones a station has stored at the true time
+    /// `date`, and whether that station admits only members.
+    pub fn set_tombstones(
+        &mut self,
+        date: WallMs,
+        station: (NodeId, RealmId),
+        tombstones: (&[NodeId], bool),
+    ) {
+        self.refusals.set_tombstones(date, station, tombstones);
     }
 
     /// Records that a fact is unsealed, although its group may require sealing. Only a hostile
@@ -285,15 +346,24 @@ impl Checker {
         sorted(streams::check(self))
     }
 
-    /// Checks rules 1 to 8 at the true time `date`, when all has settled. `states` has the runs
+    /// Checks all rules at the true time `date`, when all has settled. `states` has the runs
     /// that go on.
     pub fn check_settled(&self, date: WallMs, states: &[State]) -> Vec<Violation> {
         let mut found = streams::check(self);
         found.extend(losses::check_past(self, date));
         found.extend(notices::check(self));
         found.extend(views::check_changes(self));
+        found.extend(submissions::check(self));
+        found.extend(refusals::check(self));
+        found.extend(calls::check(self));
         found.extend(self.missing(date, states));
         sorted(found)
+    }
+
+    /// Checks the rest of rule 9: each submission has a result, and each failure a cause. That
+    /// holds only for a test whose publications are all valid and permitted.
+    pub fn check_failures(&self, states: &[State]) -> Vec<Violation> {
+        sorted(submissions::check_failures(self, states))
     }
 
     /// The violations of rules 6 and 7 that a later fact or notice could still end.
@@ -303,11 +373,12 @@ impl Checker {
         sorted(found)
     }
 
-    /// Whether any fact has reached an application or a view.
+    /// Whether any fact has reached an application or a view, or any call has had a reply.
     pub fn has_checked_a_fact(&self, states: &[State]) -> bool {
         let has_value = |state: &State| state.views.iter().any(|view| !view.values.is_empty());
         self.readers.has_consumed_a_fact()
             || self.views.has_changes()
+            || self.calls.has_a_reply()
             || states.iter().any(has_value)
     }
 

@@ -16,6 +16,7 @@ mod positions;
 mod presence;
 mod random;
 mod random_faults;
+mod rules;
 mod script;
 mod sleeping;
 mod valve;

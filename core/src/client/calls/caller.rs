@@ -193,6 +193,13 @@ impl Caller {
         self.attempts.contains_key(id)
     }
 
+    /// The call of a message that awaits its answer, unless the message only asks for a key.
+    #[cfg(feature = "testbed")]
+    pub(in crate::client) fn call_of_request(&self, id: &MessageId) -> Option<CallId> {
+        let attempt = self.attempts.get(id)?;
+        attempt.reply_key.as_ref().map(|_| attempt.call)
+    }
+
     /// Whether a message belongs to the call of a key pull.
     pub(in crate::client) fn is_pull(&self, id: &MessageId) -> bool {
         let open = self.attempts.get(id).and_then(|it| self.calls.get(it.call));

@@ -17,6 +17,7 @@ use crate::client::calls::{Address, Calls, FrameSink, MAX_OPEN, Mailboxes, Recei
 use crate::client::links::Links;
 use crate::client::types::Actions;
 use crate::code::ObjectFault;
+use crate::journal::record;
 use crate::wire::{Body, Frame, MAX_HEAD, Publication, capability};
 use crate::{Action, Duration, Instant, LinkId, Now, Ready, RealmId, soonest};
 
@@ -44,8 +45,10 @@ impl Client {
     /// whose results have not been taken.
     pub fn call(&mut self, now: Now, call: &Call) -> Result<CallId, CallError> {
         self.advance_clock(now);
-        self.start_call(call.clone())
-            .inspect(|_| self.update_calls())
+        let id = self.start_call(call.clone())?;
+        record!(self, Entry::Call(CallEntry::began(id, call)));
+        self.update_calls();
+        Ok(id)
     }
 
     /// Checks and opens a call. The caller must then run `update_calls` to send it.
@@ -91,7 +94,9 @@ impl Client {
 
     /// Takes the result of a call, or returns `None` while it is open. The id is then invalid.
     pub fn poll_reply(&mut self, call: CallId) -> Option<Result<Vec<u8>, CallError>> {
-        self.calls.caller.take_result(call)
+        let result = self.calls.caller.take_result(call)?;
+        record!(self, Entry::Call(CallEntry::ended(call, &result)));
+        Some(result)
     }
 
     /// Abandons a call. The procedure may still run. An invalid id is ignored.
@@ -142,7 +147,9 @@ impl Client {
 
     /// Returns the next request of a service. A request is discarded at its deadline.
     pub fn poll_request(&mut self, service: ServiceId) -> Option<Request> {
-        self.calls.responder.poll_request(service)
+        let request = self.calls.responder.poll_request(service)?;
+        record!(self, Entry::Call(CallEntry::taken(&request)));
+        Some(request)
     }
 
     /// Answers a request with a body or with an error text. Delivery is not confirmed.
@@ -168,6 +175,7 @@ impl Client {
             request,
             result.map_or_else(Response::Failure, Response::Success),
         );
+        record!(self, Entry::Call(CallEntry::answered(request, result)));
         self.update_calls();
         queued.ok_or(CallError::TimedOut)
     }
@@ -187,7 +195,7 @@ impl Client {
     /// already taken can still be answered. An invalid id is ignored.
     pub fn stop_serving(&mut self, now: Now, service: ServiceId) {
         let now = self.advance_clock(now);
-        while let Some(request) = self.poll_request(service) {
+        while let Some(request) = self.calls.responder.poll_request(service) {
             self.queue_reply(request.id, Response::NoProcedure);
         }
         if let Some(realm) = self.calls.responder.remove(service) {
@@ -223,9 +231,10 @@ impl Client {
 
     fn receive_call_message(&mut self, address: Address, object: &[u8]) -> Result<(), ObjectFault> {
         let freshness = self.freshness();
-        let (now, profile, calls) = (self.now, self.config.signer.0.profile(), &mut self.calls);
+        let (now, profile) = (self.now, self.config.signer.0.profile());
         let publication = &Publication::parse(object, profile)?;
-        if !calls
+        if !self
+            .calls
             .mailboxes
             .accepts(address, publication.realm, publication.topic)
         {
@@ -236,7 +245,8 @@ impl Client {
         };
         let message = Message::decode(payload).ok_or(ObjectFault::Malformed)?;
         publication.check_dates(freshness)?;
-        let mut verified = Ok(());
+        record!(self, self.rekey_entry(message));
+        let (calls, mut verified) = (&mut self.calls, Ok(()));
         let verify = || {
             verified = Publication::open(object, profile).map(drop);
             verified.is_ok()

@@ -218,7 +218,7 @@ impl Client {
     }
 
     fn answer_pulls(&mut self, service: ServiceId, procedure: Procedure) {
-        while let Some(request) = self.poll_request(service)
+        while let Some(request) = self.calls.responder.poll_request(service)
             && let Some(distributor) = self.distribution.distributor()
         {
             match distributor.handle_pull(self.now, (procedure, request.caller), &request.body) {

@@ -3,8 +3,10 @@
 //! Nothing here changes what the client does, and only the feature `testbed` compiles it.
 
 use super::Client;
-use crate::journal::{Entry, Journal};
-use crate::latest::View;
+use crate::call::Message;
+use crate::client::types::Incoming;
+use crate::journal::{CallEntry, Entry, Journal, Label, ServiceEntry, ViewState};
+use crate::latest::{Change, View, ViewId};
 use crate::{Action, ClientConfig, Now, SubscriptionId, WallMs};
 
 /// The journal of a new client, which begins with its limits.
@@ -41,5 +43,34 @@ impl Client {
             }
             _ => None,
         }
+    }
+
+    /// The entry for what `poll_change` returns.
+    pub(super) fn change_entry(&self, id: ViewId, change: Option<Change>) -> Option<Entry> {
+        Some(match change {
+            Some(change) => Entry::ViewChanged(id, change),
+            None => Entry::ViewDrained(ViewState::sample(self.view(id)?, self.now.wall, true)?),
+        })
+    }
+
+    pub(super) fn update_entry(&self, view: &View, is_busy: bool) -> Option<Entry> {
+        ViewState::sample(view, self.now.wall, is_busy).map(Entry::ViewUpdated)
+    }
+
+    pub(super) fn arrival_entry(&self, incoming: &Incoming) -> Entry {
+        Entry::Service(ServiceEntry::Arrived {
+            label: Label::of_delivery(&incoming.delivery),
+            from: self.links.connections.remote_id(incoming.origin.link),
+            cache_ttl_ms: self.config.limits.sources.cache_ttl_ms,
+        })
+    }
+
+    /// The entry for a message that answers a request with a new key.
+    pub(super) fn rekey_entry(&self, message: Message<'_>) -> Option<Entry> {
+        let Message::Key { id, .. } = message else {
+            return None;
+        };
+        let call = self.calls.caller.call_of_request(id)?;
+        Some(Entry::Call(CallEntry::Rekeyed(call)))
     }
 }

@@ -29,6 +29,7 @@ use crate::client::types::{
 };
 use crate::client::upstream::Renewal;
 use crate::code::{DropReason, ObjectFault, SourceRefusal};
+use crate::journal::record;
 use crate::latest::Refused;
 use crate::wire::{Freshness, Object, Proof, Publication, Via, capability};
 use crate::{AskId, NodeId, SubscriptionId, WallMs, topic};
@@ -326,6 +327,7 @@ impl Client {
         topic: Option<TopicId>,
         readers: &mut Readers,
     ) {
+        record!(self, self.arrival_entry(&incoming));
         let (now, origin) = (self.now, incoming.origin);
         let topic = self.subscriptions.retain_topic(topic, &incoming.delivery);
         let delivery = &mut incoming.delivery;

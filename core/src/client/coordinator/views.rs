@@ -57,9 +57,9 @@ impl Client {
     /// Returns the next change of a view. [`Ready::View`] announces that there are some.
     pub fn poll_change(&mut self, id: ViewId) -> Option<Change> {
         let view = self.views.open.iter_mut().find(|view| view.id == id)?;
-        let change = view.poll_change()?;
-        record!(self, Entry::ViewChanged(id, change.clone()));
-        Some(change)
+        let change = view.poll_change();
+        record!(self, self.change_entry(id, change.clone()));
+        change
     }
 
     /// Ends a view and frees its values, unless it is already closed.
@@ -71,6 +71,7 @@ impl Client {
     }
 
     pub(super) fn update_views(&mut self) {
+        record!(self, let is_busy = self.views.has_items);
         (self.views.due, self.views.has_items) = (None, false);
         // Each view borrows the whole client, so the list is moved out during the update.
         let mut views = mem::take(&mut self.views.open);
@@ -80,6 +81,7 @@ impl Client {
             if view.take_ready() {
                 self.actions.push_back(Action::Ready(Ready::View(view.id)));
             }
+            record!(self, self.update_entry(view, is_busy == Some(true)));
         }
         self.views.open = views;
     }

@@ -14,6 +14,7 @@ use super::links::Links;
 use super::step::Submission;
 use super::waits::{KeyWait, Lack, patience, waiting};
 use crate::collections::btree::BTreeMap;
+use crate::journal::record;
 use crate::{Instant, Now, Publish, Refusal, Ticket, outbox};
 
 /// The queue takes no further submission once it has this many, or this many bytes of payload.
@@ -53,6 +54,7 @@ impl Sending {
             request = match links.publish(now, request) {
                 Ok(ticket) => {
                     self.count += 1;
+                    record!(links.pump.client_mut(), Entry::passed(id.0, ticket));
                     self.sent.insert(ticket, id);
                     return Ok(id);
                 }
@@ -90,10 +92,12 @@ impl Sending {
             };
             let Waiting { id, bytes, .. } = self.waiting.pop_front()?;
             self.waiting_bytes -= bytes;
-            match result {
-                Ok(ticket) => _ = self.sent.insert(ticket, id),
+            let ticket = match result {
+                Ok(ticket) => ticket,
                 Err(refusal) => return Some((id, refusal)),
-            }
+            };
+            record!(links.pump.client_mut(), Entry::passed(id.0, ticket));
+            self.sent.insert(ticket, id);
             self.advanced_at = Some(now.mono);
         }
     }

@@ -134,7 +134,7 @@ pub struct View {
     /// them keeps a stream of later changes from holding the status back for ever.
     before_status: usize,
     /// Whether the application knows that there are changes.
-    is_announced: bool,
+    pub(crate) is_announced: bool,
 }
 
 impl View {

@@ -28,6 +28,7 @@ use crate::api::action::Intake;
 use crate::base::time::Now;
 use crate::code::{DiagnosticCode, ObjectFault, PublishRefusal};
 use crate::inbound::dedup::EntryRef;
+use crate::journal::record;
 use crate::station::dead_letters::DeadLetterReason;
 use crate::station::duplicates::Lookup;
 use crate::station::flow::{Cause, Wait};
@@ -380,6 +381,7 @@ impl Station {
     ) {
         #[cfg(feature = "sim")]
         crate::station::decision::Decision::record(&mut self.decisions, origin, admitted.is_err());
+        record!(self, input.map(|it| Self::decision_entry(it, &admitted)));
         self.links.begin_publish(link);
         match admitted {
             Ok(Admitted::Stored(subscribers, ring)) => {

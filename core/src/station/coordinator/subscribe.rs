@@ -15,6 +15,7 @@ use alloc::vec::Vec;
 use super::Station;
 use crate::base::time::Now;
 use crate::code::{DiagnosticCode, SubscribeRefusal};
+use crate::journal::record;
 use crate::station::cursor::{CatchUp, Support};
 use crate::station::records::Wanted;
 use crate::station::types::{Attached, CursorId, FilterKey, PeerLinks, RealmIndex, Rejection};
@@ -43,7 +44,13 @@ impl Station {
             ..self.support(link)
         };
         match self.check_subscribe(now, link, node, (request, paced), support) {
-            Ok(()) => self.subscribe(now, link, node, (request, paced), support),
+            Ok(()) => {
+                record!(
+                    self,
+                    Entry::Service(ServiceEntry::Subscribed(request.realm, node))
+                );
+                self.subscribe(now, link, node, (request, paced), support);
+            }
             Err(rejection) => {
                 self.counts.subscriptions_refused += 1;
                 self.refuse_subscription(now, (link, request.id), request.filter, rejection);

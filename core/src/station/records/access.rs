@@ -61,6 +61,11 @@ impl Access {
         self.members.recheck_all(now);
     }
 
+    #[cfg(feature = "testbed")]
+    pub(super) fn admits_only_members(&self, realm: RealmId) -> bool {
+        *self.rules.admission(&realm) == Admission::Members
+    }
+
     pub(super) fn has_realm_key(&self) -> bool {
         self.rules.has_realm_key()
     }

@@ -3,9 +3,9 @@
 use alloc::vec::Vec;
 
 pub(super) use crate::journal::Run;
-use crate::journal::{Fact, Journal};
-use crate::latest::{Status, ViewId};
-use crate::{Client, ClientConfig, Notice, SubscriptionId, SubscriptionStatus, WallMs};
+use crate::journal::{Journal, ViewState};
+use crate::latest::Status;
+use crate::{Client, ClientConfig, SubscriptionId, SubscriptionStatus};
 
 /// Makes a client keep a journal.
 pub fn keep_journal(mut config: ClientConfig, run: Run) -> ClientConfig {
@@ -26,17 +26,8 @@ pub struct State {
     pub run: Run,
     /// Why the client has not settled, if it has not.
     pub unsettled: Option<&'static str>,
+    /// The views that are live.
     pub(super) views: Vec<ViewState>,
-}
-
-/// A view that is live.
-#[derive(Clone, Debug)]
-pub(super) struct ViewState {
-    pub(super) id: ViewId,
-    pub(super) clock: WallMs,
-    pub(super) values: Vec<Fact>,
-    /// The losses that the application has not taken.
-    pub(super) losses: Vec<Notice>,
 }
 
 impl State {
@@ -57,14 +48,8 @@ impl State {
         }
         let (clock, open) = client.open_views();
         for view in open {
-            let (values, losses) = view.peek();
             match view.status() {
-                Status::Live => views.push(ViewState {
-                    id: view.id,
-                    clock,
-                    values: values.map(Fact::of).collect(),
-                    losses: losses.cloned().collect(),
-                }),
+                Status::Live => views.push(ViewState::of(view, clock)),
                 Status::Refused => {}
                 Status::Loading | Status::Offline => unsettled = Some("a view is not live"),
             }

@@ -1,81 +1,35 @@
 //! Rule 7: a settled view shows the last write, and removes a value only for a reason that "Current
-//! values" in `clients.md` names.
+//! values" in `clients.md` names. Its values are judged at the end, and in each calm period before.
 //!
 //! The checker does not see a station's log. It accepts each write that the station may have stored
 //! last, so it cannot tell which of two concurrent writes is right.
 
-use alloc::boxed::Box;
+mod record;
+
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::facts::{Fact, FactId, Facts, Known};
-use super::journal::{Run, State, ViewState};
+pub(super) use self::record::Views;
+use self::record::{Taken, View};
+use super::facts::Known;
 use super::notices::{may_lack_key, unopened_fact};
-use super::{Checker, Moment, SKEW_MS, Violation, World};
+use super::refusals::check_source;
+use super::{Checker, OVERDUE_MS, SKEW_MS, State, Violation, World};
 use crate::code::DropReason;
 use crate::collections::btree::BTreeMap;
-use crate::latest::{Change, ViewId};
+use crate::journal::{Fact, ViewState};
 use crate::{NodeId, Notice, Sources, Subscribe, WallMs};
 
-#[derive(Debug, Default)]
-pub(super) struct Views(Vec<View>);
-
-#[derive(Debug)]
-struct View {
-    run: Run,
-    id: ViewId,
-    request: Subscribe,
-    changes: Vec<(Moment, Taken)>,
-}
-
-/// A change that the application has taken.
-#[derive(Debug)]
-enum Taken {
-    Set(FactId),
-    Removed(String),
-    Loss(Box<Notice>),
-}
-
-impl Views {
-    pub(super) fn open(&mut self, run: Run, id: ViewId, request: Subscribe) {
-        self.0.push(View {
-            run,
-            id,
-            request,
-            changes: Vec::new(),
-        });
-    }
-
-    pub(super) fn change(
-        &mut self,
-        run: Run,
-        id: ViewId,
-        at: Moment,
-        change: Change,
-        facts: &mut Facts,
-    ) {
-        let taken = match change {
-            Change::Set(fact) => Taken::Set(facts.add(Fact::of(&fact))),
-            Change::Removed(topic) => Taken::Removed(topic),
-            Change::Loss(notice) => Taken::Loss(notice),
-            Change::Status(_) => return,
-        };
-        if let Some(view) = self.0.iter_mut().find(|it| (it.run, it.id) == (run, id)) {
-            view.changes.push((at, taken));
-        }
-    }
-
-    pub(super) fn has_changes(&self) -> bool {
-        self.0.iter().any(|view| !view.changes.is_empty())
-    }
-}
-
-/// Checks each change that an application has taken.
+/// Checks each change that an application has taken, and the values of each calm period.
 pub(super) fn check_changes(checker: &Checker) -> Vec<Violation> {
     let mut found = Vec::new();
-    for view in &checker.views.0 {
+    for view in checker.views.iter() {
         let mut judge = Judge::new(checker, view);
+        if let Some((at, fact, text)) = &view.mismatch {
+            let text = format!("{text} {}", checker.describe(fact));
+            judge.date = at.date;
+            found.push(judge.violation(7, at.date, Some(fact), &text));
+        }
         let mut shown: BTreeMap<&str, &Known> = BTreeMap::new();
         for (at, change) in &view.changes {
             (judge.date, judge.clock) = (at.date, at.clock);
@@ -83,6 +37,12 @@ pub(super) fn check_changes(checker: &Checker) -> Vec<Violation> {
                 Taken::Set(id) => {
                     let known = &checker.facts[*id];
                     found.extend(judge.check_origin(&known.fact));
+                    let reader = (view.run, &view.request);
+                    if let Some(text) =
+                        check_source(checker, reader, Some(view.opened), &known.fact)
+                    {
+                        found.push(judge.violation(10, at.date, Some(&known.fact), &text));
+                    }
                     shown.insert(&known.fact.of.topic, known);
                 }
                 Taken::Removed(topic) => {
@@ -94,14 +54,36 @@ pub(super) fn check_changes(checker: &Checker) -> Vec<Violation> {
                 }
             }
         }
+        check_calm_periods(judge, view, &mut found);
     }
     found
+}
+
+/// Judges the values that a view has had at the last calm moment before a change or a fault.
+fn check_calm_periods<'a>(mut judge: Judge<'a>, view: &'a View, found: &mut Vec<Violation>) {
+    let world = &judge.checker.world;
+    let is_calm = |date: WallMs| !world.had_fault(date.saturating_sub(OVERDUE_MS), date);
+    for period in &view.periods {
+        for (index, at) in period.seen.iter().enumerate() {
+            let next = period.seen.get(index + 1);
+            if is_calm(at.date) && !next.is_some_and(|next| is_calm(next.date)) {
+                (judge.date, judge.clock) = (at.date, at.clock);
+                judge.due = at.date.saturating_sub(OVERDUE_MS);
+                let before = found.len();
+                judge.check_state(view, &period.state, found);
+                // The next periods would mostly repeat it.
+                if found.len() > before {
+                    return;
+                }
+            }
+        }
+    }
 }
 
 /// Checks the values of the views that are live.
 pub(super) fn check_values(checker: &Checker, date: WallMs, states: &[State]) -> Vec<Violation> {
     let mut found = Vec::new();
-    for view in &checker.views.0 {
+    for view in checker.views.iter() {
         let of_run = states.iter().filter(|it| it.run == view.run);
         if let Some(state) = of_run.flat_map(|it| &it.views).find(|it| it.id == view.id) {
             let mut judge = Judge::new(checker, view);
@@ -122,6 +104,8 @@ struct Judge<'a> {
     losses: Vec<&'a Notice>,
     date: WallMs,
     clock: WallMs,
+    /// The view must have the writes that were accepted by this time.
+    due: WallMs,
 }
 
 impl<'a> Judge<'a> {
@@ -142,6 +126,7 @@ impl<'a> Judge<'a> {
             losses: Vec::new(),
             date: WallMs::new(0),
             clock: WallMs::new(0),
+            due: WallMs::new(u64::MAX),
         }
     }
 
@@ -153,17 +138,19 @@ impl<'a> Judge<'a> {
         let world = &self.checker.world;
         // "What the promise assumes": clocks agree within five minutes.
         let is_clock_wrong = self.clock.since(self.date).unsigned_abs() > SKEW_MS;
-        if is_clock_wrong || world.revoked(self.node).is_some() {
+        if is_clock_wrong || world.revoked(self.node).is_some_and(|at| at <= self.date) {
             return;
         }
-        self.losses.extend(&state.losses);
+        self.losses = Vec::from_iter(&state.losses);
         for (_, change) in &view.changes {
             if let Taken::Loss(notice) = change {
                 self.losses.push(notice);
             }
         }
         found.extend(state.values.iter().filter_map(|it| self.check_origin(it)));
+        let is_past = |write: &&Known| write.published.is_some_and(|at| at.date <= self.date);
         for (topic, writes) in &self.writes {
+            let writes = &Vec::from_iter(writes.iter().copied().filter(is_past));
             let value = state.values.iter().find(|it| it.of.topic == *topic);
             found.extend(match value {
                 Some(value) => self.check_value(value, writes),
@@ -201,7 +188,7 @@ impl<'a> Judge<'a> {
     fn check_absence(&self, topic: &str, writes: &[&Known]) -> Option<Violation> {
         let may_be_last = |write: &Known| !writes.iter().rev().any(|it| self.replaces(it, write));
         let may_be_uncopied = |write: &Known| !self.checker.world.is_everywhere(write, self.date);
-        let newest = writes.iter().rfind(|it| it.accepted.is_some())?;
+        let newest = writes.iter().rfind(|it| self.is_due(it))?;
         let is_explained = self.has_reported(topic)
             || (writes.iter())
                 .any(|it| (self.leaves_no_value(it) || may_be_uncopied(it)) && may_be_last(it));
@@ -259,13 +246,18 @@ impl<'a> Judge<'a> {
         let (world, fact) = (&self.checker.world, &write.fact);
         let published = write.published.map_or(fact.date, |at| at.date);
         // The station leaves out a last value that has expired by its own clock.
-        let ahead = world.clock_errors(None, self.date).1.unsigned_abs();
+        let hosts = world.stations_and(&[self.node]);
+        let ahead = world.errors_between(&hosts, published, self.date).ahead;
         fact.is_null()
             || fact.has_outlived_ttl(self.date.saturating_add(ahead))
             || !world.must_admit(self.request, fact, self.date)
             || (world.revoked(fact.of.publisher)).is_some_and(|at| at <= self.date)
             || !world.still_keeps(fact.realm, published, self.date)
             || world.may_have_undone(write, self.date)
+    }
+
+    fn is_due(&self, write: &Known) -> bool {
+        write.accepted.is_some_and(|at| at.date <= self.due)
     }
 
     /// Whether the view must prefer `new` to `old`.
@@ -287,6 +279,7 @@ impl<'a> Judge<'a> {
         };
         // A fact that the sources refuse leaves the value as it is.
         is_later
+            && self.is_due(new)
             && world.must_admit(self.request, &new.fact, self.date)
             && !world.may_have_undone(new, self.date)
             && world.is_everywhere(new, self.date)

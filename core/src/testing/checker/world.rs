@@ -59,6 +59,8 @@ struct Node {
     id: NodeId,
     name: String,
     invited: Option<WallMs>,
+    /// Whether it is a member without an invitation, as the distributor is.
+    is_endorsed: bool,
 }
 
 /// The setting of a test, and its faults. All times are true ones.
@@ -123,8 +125,20 @@ impl World {
 
     /// Names a node or a station in messages.
     pub fn set_name(&mut self, id: NodeId, name: &str) {
-        let (name, invited) = (name.into(), None);
-        self.nodes.push(Node { id, name, invited });
+        self.nodes.push(Node {
+            id,
+            name: name.into(),
+            invited: None,
+            is_endorsed: false,
+        });
+    }
+
+    /// Records that a named node is a member of the private realm without an invitation.
+    pub fn endorse(&mut self, realm: RealmId, id: NodeId) {
+        self.private_realm = Some(realm);
+        for node in self.nodes.iter_mut().filter(|node| node.id == id) {
+            node.is_endorsed = true;
+        }
     }
 
     /// Records that a named node has become a member of the private realm.
@@ -245,6 +259,24 @@ impl World {
         self.node(id)?.invited
     }
 
+    pub(crate) fn private_realm(&self) -> Option<RealmId> {
+        self.private_realm
+    }
+
+    /// Whether a realm is the private one, and a node has never been its member.
+    pub(super) fn is_stranger(&self, realm: RealmId, id: NodeId) -> bool {
+        let is_outside = |node: &Node| node.invited.is_none() && !node.is_endorsed;
+        self.private_realm == Some(realm)
+            && !self.is_station(id)
+            && self.node(id).is_some_and(is_outside)
+    }
+
+    /// Whether a node is still a member at `date`, or needs no membership.
+    pub(super) fn has_access(&self, id: NodeId, date: WallMs) -> bool {
+        !(self.private_realm).is_some_and(|realm| self.is_stranger(realm, id))
+            && self.revoked(id).is_none_or(|end| date < end)
+    }
+
     /// When a member was revoked, if it was.
     pub fn revoked(&self, id: NodeId) -> Option<WallMs> {
         let mut faults = self.faults.iter();
@@ -289,6 +321,26 @@ impl World {
         let lasts = |end: WallMs| from <= end.saturating_add(RECOVERY_MS);
         (self.faults.iter())
             .any(|it| it.fault == Fault::Outage && it.from <= to && it.to.is_none_or(lasts))
+    }
+
+    /// Like [`had_outage`](Self::had_outage), for any fault and any wrong clock.
+    pub(super) fn had_fault(&self, from: WallMs, to: WallMs) -> bool {
+        let lasts = |end: WallMs| from <= end.saturating_add(RECOVERY_MS);
+        self.faults.iter().any(|it| match it.fault {
+            _ if to < it.from => false,
+            Fault::Clock { host, .. } => self.had_wrong_clock(&[host], from, to),
+            _ => it.to.is_none_or(lasts),
+        })
+    }
+
+    /// Whether the time from `from` to `to` has a stretch of this length without any fault.
+    pub(super) fn was_calm_for(&self, millis: u64, from: WallMs, to: WallMs) -> bool {
+        let ends = self.faults.iter().filter_map(|it| it.to);
+        let recoveries = ends.map(|end| end.saturating_add(RECOVERY_MS + 1));
+        recoveries.chain([from]).any(|start| {
+            let end = start.saturating_add(millis);
+            from <= start && end <= to && !self.had_fault(start, end)
+        })
     }
 
     /// The errors that the stations' clocks have had by `date`. Their logs keep the wrong times.

@@ -269,3 +269,13 @@ pub fn falsify(
     let date = true_date(bed.network.time());
     Ok(bed.network.watch.checker.falsify(date, &states, forge))
 }
+
+/// The submissions that lack a result, or have failed without a cause. [`Testbed::check`] leaves
+/// them out, because a test may publish what its stations do not permit.
+///
+/// # Errors
+/// The bed has not settled.
+pub fn unexplained_failures(bed: &Testbed) -> Result<Vec<Violation>, CheckError> {
+    let states = bed.settled_states().map_err(CheckError)?;
+    Ok(bed.network.watch.checker.check_failures(&states))
+}

@@ -167,6 +167,7 @@ impl Network {
         self.stop(host);
         let config = self.station_config(host).build();
         let config = config.expect("the station cannot start");
+        (self.watch.checker.world).limit_stations(config.limits());
         let (seed, entropy) = (self.entropy.draw(), Entropy::from_os(self.entropy.draw()));
         let station = Station::new(config, Seed::new(seed), entropy, self.now(host));
         let security = Security::new(self.setup.has_tls.then(|| self.key(host)));
@@ -312,6 +313,11 @@ impl Network {
                     self.watch.consume(host, (wires.time, now), *reader, item);
                 }
             }
+        }
+        if let Driver::Station(driver) = &mut machine.driver
+            && let Some(process) = &mut driver.process
+        {
+            (self.watch).read_station(wires.time, &mut process.station, driver.disk.records());
         }
         self.recorded_steps += machine.steps.len() - before;
         let next_turn = deadline.map(|at| machine.clock.true_time(at));

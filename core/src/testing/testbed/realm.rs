@@ -115,6 +115,8 @@ impl Realm {
             renewals: Default::default(),
             revoked: BTreeSet::new(),
         };
+        let distributor = network.id(realm.distributor);
+        (network.watch.checker.world).endorse(realm.keys.realm, distributor);
         // The distributor needs its delegation at the stations.
         realm.renew_if_due(network);
         network.start_node(realm.distributor, network.settings(realm.distributor));

@@ -6,8 +6,10 @@ use alloc::vec::Vec;
 use super::clock::{Clock, true_date};
 use super::host::{Host, Links};
 use crate::collections::btree::{BTreeMap, BTreeSet};
+use crate::journal::Journal;
+use crate::record::{Record, Statement, Subject};
 use crate::testing::checker::{Checker, Fault, FaultId, Run, Seen, State, World, take_journal};
-use crate::{Endpoint, Instant, Item, NodeId, Now, SubscriptionId};
+use crate::{Endpoint, Instant, Item, NodeId, Now, Station, SubscriptionId};
 
 /// What an outage affects, by which the bed ends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +76,29 @@ impl Watch {
         self.checker.read_journal(journal, &|_| true_date(time));
         if let Some(run) = run {
             self.sample(run, time, endpoint);
+        }
+    }
+
+    /// Reads what a station has written at this time, and looks at the records on its disk. A
+    /// station begins its journal at its first turn, before it has any connection.
+    pub(super) fn read_station<'a>(
+        &mut self,
+        time: Instant,
+        station: &mut Station,
+        records: impl Iterator<Item = &'a Record>,
+    ) {
+        let (id, date) = (station.id(), true_date(time));
+        let (_, journal) = station.journal();
+        let run = (journal.run).unwrap_or_else(|| self.checker.start_run(id));
+        let written = core::mem::replace(journal, Journal::new(Some(run)));
+        self.checker.read_journal(written, &|_| date);
+        if let Some(realm) = self.checker.world.private_realm() {
+            let revoked = Vec::from_iter(records.filter_map(|it| match it.statement() {
+                Statement::Tombstone(Subject::Member(node)) if it.realm() == realm => Some(*node),
+                _ => None,
+            }));
+            let tombstones = (&revoked[..], station.admits_only_members(realm));
+            self.checker.set_tombstones(date, (id, realm), tombstones);
         }
     }
 

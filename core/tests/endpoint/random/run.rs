@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tidings::internal::checker::violations;
+use tidings::internal::checker::{unexplained_failures, violations};
 use tidings::testbed::{Backup, Host, Setup, Testbed};
 use tidings::{Admission, Duration, Publish, Sources};
 
@@ -188,7 +188,8 @@ impl<'a> Run<'a> {
                 );
             }
         }
-        match violations(&self.bed) {
+        let add_failures = |found| Ok([found, unexplained_failures(&self.bed)?].concat());
+        match violations(&self.bed).and_then(add_failures) {
             Ok(found) => {
                 (found.iter()).for_each(|it| fail(FailureKind::Rule(it.rule), it.to_string()))
             }

@@ -73,16 +73,6 @@ impl World {
         errors
     }
 
-    /// The least and the greatest error that the clock of `host`, or else any clock, has had by
-    /// `date`, in milliseconds.
-    pub(crate) fn clock_errors(&self, host: Option<NodeId>, date: WallMs) -> (i64, i64) {
-        let mut errors = (0, 0);
-        for (at, _, to) in self.jumps(host, date) {
-            errors = (to.since(at).min(errors.0), to.since(at).max(errors.1));
-        }
-        errors
-    }
-
     /// The latest time that a node's clock has shown by `date`, when it shows `clock`.
     pub(crate) fn latest_clock(&self, node: NodeId, date: WallMs, clock: WallMs) -> WallMs {
         (self.jumps(Some(node), date)).fold(clock, |latest, (_, from, _)| latest.max(from))

@@ -43,6 +43,10 @@ impl Disk {
         config.store_records(true).stored_records(records)
     }
 
+    pub(in crate::testing::testbed) fn records(&self) -> impl Iterator<Item = &Record> {
+        self.records.values()
+    }
+
     /// Takes the station's requests, and answers those that are due. Returns whether it did either.
     pub(super) fn serve(
         &mut self,

@@ -1,0 +1,88 @@
+use tidings::internal::checker::{Entry, Fact, ViewState};
+use tidings::latest::{Change, ViewId};
+use tidings::testbed::Testbed;
+use tidings::{Delivery, Sources, Subscribe};
+
+use super::{Scene, TOPIC, assert_says, date, fact, realm};
+
+/// The desk has opened a view. Only a client can make its id, and the fact of a change.
+fn with_view() -> (Scene, ViewId, Delivery) {
+    let mut bed = Testbed::open();
+    let node = bed.add_node();
+    bed.with(node, |node, now| {
+        node.read(now, TOPIC, Sources::Open).unwrap()
+    });
+    bed.with(node, |node, now| node.submit(now, TOPIC, &1).unwrap());
+    let view = bed.with(node, |node, now| {
+        node.latest(now, TOPIC, Sources::Open).unwrap()
+    });
+
+    let (mut site, request) = (Scene::new(), Subscribe::new(realm(), TOPIC, Sources::Open));
+    site.write(site.desk, 0, [Entry::ViewOpened(view, request.into())]);
+    (site, view, bed.facts(node).remove(0))
+}
+
+/// A live view whose application has yet to take its changes.
+fn state(id: ViewId, seconds: u64, value: Option<Fact>) -> ViewState {
+    ViewState {
+        id,
+        clock: date(seconds),
+        is_live: true,
+        has_changes: true,
+        values: value.into_iter().collect(),
+        losses: Vec::new(),
+    }
+}
+
+#[test]
+fn the_changes_add_up_to_the_values_whenever_none_waits() {
+    let verdict = |is_taken: bool, is_value: bool, entry: fn(ViewState) -> Entry| {
+        let (mut site, view, delivery) = with_view();
+        let mut state = state(view, 1, is_value.then(|| Fact::of(&delivery)));
+        state.has_changes = false;
+        let change = is_taken.then(|| Entry::ViewChanged(view, Change::Set(delivery)));
+        site.write(site.desk, 1, change.into_iter().chain([entry(state)]));
+        site.verdict(7)
+    };
+    for entry in [Entry::ViewDrained, Entry::ViewUpdated] {
+        assert_eq!(verdict(true, true, entry), "");
+        assert_says(&verdict(false, true, entry), "no change for its value");
+        assert_says(&verdict(true, false, entry), "no change for the removal");
+    }
+}
+
+#[test]
+fn a_value_goes_five_minutes_after_its_time_to_live() {
+    let verdict = |seconds| {
+        let (mut site, view, _) = with_view();
+        let (ttl_ms, fact) = (Some(10_000), fact(1, 0));
+        let value = Fact { ttl_ms, ..fact };
+        site.checker.publish(date(0), value.clone(), true);
+        let entry = Entry::ViewUpdated(state(view, seconds, Some(value)));
+        site.write(site.desk, seconds, [entry]);
+        site.verdict(7)
+    };
+    assert_eq!(verdict(311), "");
+    assert_says(&verdict(312), "still has the expired number 1");
+}
+
+#[test]
+fn an_old_value_fails_in_any_calm_period_although_a_later_one_replaces_it() {
+    let verdict = |until, has_outage| {
+        let (mut site, view, _) = with_view();
+        site.checker.publish(date(0), fact(1, 0), true);
+        site.checker.publish(date(100), fact(2, 100), true);
+        if has_outage {
+            site.outage(90, 150);
+        }
+        for (seconds, value) in [(until, fact(1, 0)), (1000, fact(2, 100))] {
+            let entry = Entry::ViewUpdated(state(view, seconds, Some(value)));
+            site.write(site.desk, seconds, [entry]);
+        }
+        site.verdict(7)
+    };
+    assert_eq!(verdict(150, false), "");
+    assert_says(&verdict(200, false), "in place of number 2");
+    assert_eq!(verdict(200, true), "");
+    assert_says(&verdict(300, true), "in place of number 2");
+}
