@@ -125,7 +125,7 @@ fn is_owed(plant: &Plant, fact: &Fact) -> bool {
 
 #[test]
 fn a_fact_is_owed_to_a_live_reader_even_if_it_has_expired_by_the_check() {
-    let rules = |is_live| {
+    let rules = |is_live: bool| {
         let mut plant = Plant::new(1);
         plant.publish(Some(10 * SECOND));
         if !is_live {
