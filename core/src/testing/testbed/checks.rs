@@ -66,7 +66,7 @@ impl Testbed {
         self.settled_states().is_ok()
     }
 
-    /// Checks the promise for all readers and views since the start of the bed. The
+    /// Checks the promise for all nodes since the start of the bed. The
     /// [module](super#what-is-checked) lists the rules.
     ///
     /// Call it while the readers still run, because one that has ended is owed only what was
