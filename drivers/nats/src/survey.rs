@@ -2,9 +2,10 @@
 //! stream.
 //!
 //! An upload must not destroy publications. It is allowed if the stream has none, if they are all
-//! later than the uploaded log, or if the stream began with the same log. In the last two cases,
-//! the caller first copies the publications to its disk, which is called a *save*. This file also
-//! checks that all replicas are online, and that the realm on NATS belongs to the same key.
+//! later than the uploaded log, or if the stream still has an upload of the same log. In the last
+//! two cases, the caller first copies the publications to its disk, which is called a *save*. This
+//! file also checks that all replicas are online, and that the realm on NATS belongs to the same
+//! key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,7 +40,7 @@ pub enum Target {
     Unused,
     /// A stream whose publications all came after the log's end.
     Later,
-    /// A finished upload of the same log, and what has been published since.
+    /// A finished upload of the same log, and what has been published since, with nothing removed.
     Uploaded,
 }
 
@@ -106,11 +107,11 @@ impl Streams {
         }
         if began_after(info, end) {
             Ok(Target::Later)
-        } else if Bookmark::at_end_of(info).began_with(name) {
+        } else if Bookmark::at_end_of(info).began_with(name) && has_all_publications(info) {
             Ok(Target::Uploaded)
         } else {
             Err(Fault::permanent(
-                "it has publications, and did not begin after this log's end; to serve this log instead, choose another backbone name",
+                "it has publications, and did not begin after this log's end; to keep both, see \"After `data upload` refuses\" in docs/hosts.md, or to serve only this log, choose another backbone name",
             ))
         }
     }
@@ -213,6 +214,13 @@ async fn is_blank(stream: &Stream, info: &Info) -> Attempt<bool> {
         }
     }
     Ok(true)
+}
+
+/// Whether an uploaded stream still has every entry, apart from the first. That one has no
+/// publication, and the upload deletes it if the start of its log was removed.
+fn has_all_publications(info: &Info) -> bool {
+    let extent = state::extent(&info.state);
+    extent.removed <= 1 && info.state.messages == extent.last.saturating_sub(extent.removed)
 }
 
 /// Whether the stations have created a stream after this time, and it still has its first entry.

@@ -67,6 +67,31 @@ async fn an_upload_into_an_older_stream_with_publications_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
+async fn an_upload_that_nats_has_removed_does_not_count_as_uploaded() {
+    for is_purged in [true, false] {
+        let Some(nats) = Nats::start("") else { return };
+        let mut site = stopped_station("old\n", &[]);
+        upload(&site, &nats, "").exits(0);
+        let uploaded = nats.jetstream().await.get_stream(log_stream()).await;
+        let uploaded = uploaded.unwrap();
+        if is_purged {
+            uploaded.purge().await.unwrap();
+        } else {
+            // The first entry is a heartbeat.
+            uploaded.delete_message(2).await.unwrap();
+        }
+        site.station = nats.station(&["--keep=demo"]);
+        site.publish("", "new\n").exits(0);
+        let before = stream(&nats).await;
+        let refused = upload(&site, &nats, "").exits(2);
+        refused.logged("it has publications").logged("hosts.md");
+        assert_eq!(stream(&nats).await, before);
+        site.publish("", "newer\n").exits(0);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_upload_without_room_gives_the_stream_back() {
     let Some(nats) = Nats::start_plain("jetstream { store_dir: store, max_file_store: 2MB }")
     else {
