@@ -2,6 +2,7 @@
 #![cfg(unix)]
 
 mod access;
+mod client;
 mod cluster;
 mod failover;
 mod full_log;
@@ -18,4 +19,5 @@ mod routing;
 mod settings;
 mod streams;
 mod terms;
+mod tls;
 mod watched;

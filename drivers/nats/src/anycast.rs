@@ -5,6 +5,7 @@
 //! it as a NATS request to a queue group. Each station with a matching subscriber runs `serve`, and
 //! replies with the outcome.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_nats::{Client, Message, RequestErrorKind, Subscriber};
@@ -16,9 +17,10 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use crate::link::Link;
+use crate::session::Session;
 
 /// NATS delivers a message to one member of a queue group, even across different filters.
-pub(crate) const QUEUE_GROUP: &str = "stations";
+const QUEUE_GROUP: &str = "stations";
 /// The time for all attempts together. It is below the publisher's own timeout of 5 s.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 /// The pauses before further attempts, in ms. Each may reach another station.
@@ -62,7 +64,7 @@ impl Outcome {
 /// Sends a publication to one of the stations, and retries a few times if that cannot route it. An
 /// unanswered request is never repeated, because the publication could then be handled twice.
 pub(crate) async fn forward(link: &Link, subject: String, bytes: Bytes) -> Outcome {
-    let (client, len) = (&link.client, bytes.len());
+    let (client, len) = (link.client(), bytes.len());
     if len > link.payload.get() {
         return Outcome::Refused(PublishRefusal::TooLarge);
     }
@@ -93,23 +95,63 @@ pub(crate) async fn forward(link: &Link, subject: String, bytes: Bytes) -> Outco
     }
 }
 
+/// The subscription to the anycasts of one filter. It moves to each new NATS client.
+pub(crate) struct Interest {
+    link: Arc<Link>,
+    subject: String,
+    session: Arc<Session>,
+    /// `None` if the client of `session` has refused the subscription.
+    requests: Option<Subscriber>,
+}
+
+impl Interest {
+    pub(crate) async fn subscribe(link: Arc<Link>, subject: String) -> Self {
+        let session = link.session();
+        let requests = (session.client)
+            .queue_subscribe(subject.clone(), QUEUE_GROUP.into())
+            .await
+            .inspect_err(|error| {
+                tracing::warn!(cause = error.to_string(), "cannot receive anycasts");
+            });
+        Self {
+            link,
+            subject,
+            session,
+            requests: requests.ok(),
+        }
+    }
+
+    async fn next(&mut self) -> Message {
+        loop {
+            if let Some(requests) = &mut self.requests
+                && let Some(request) = requests.next().await
+            {
+                return request;
+            }
+            self.link.until_replaced(&self.session).await;
+            *self = Self::subscribe(Arc::clone(&self.link), self.subject.clone()).await;
+        }
+    }
+}
+
 /// Passes the requests for one filter to the station, until the sender of `stop` is dropped.
 pub(crate) async fn serve(
     station: StationHandle,
-    client: Client,
-    mut requests: Subscriber,
+    mut interest: Interest,
     mut stop: oneshot::Receiver<()>,
 ) {
     while let Some(request) = tokio::select! {
-        request = requests.next() => request,
+        request = interest.next() => Some(request),
         _ = &mut stop => None,
     } {
-        answer(&station, &client, request).await;
+        answer(&station, &interest.session.client, request).await;
     }
     // The senders of the remaining requests can try another station once they have an answer.
-    if requests.drain().await.is_ok() {
+    if let Some(requests) = &mut interest.requests
+        && requests.drain().await.is_ok()
+    {
         while let Some(request) = requests.next().await {
-            answer(&station, &client, request).await;
+            answer(&station, &interest.session.client, request).await;
         }
     }
 }

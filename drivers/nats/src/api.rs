@@ -8,7 +8,6 @@ use async_nats::header::NATS_EXPECTED_STREAM;
 use async_nats::jetstream::context::RequestErrorKind;
 use async_nats::jetstream::publish::PublishAck;
 use async_nats::jetstream::response::Response;
-use async_nats::jetstream::{self, Context};
 use async_nats::{HeaderMap, StatusCode};
 use bytes::Bytes;
 use futures_util::future::select_ok;
@@ -34,29 +33,12 @@ const CENSUS_TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug)]
 pub(crate) struct Api {
     pub(crate) link: Arc<Link>,
-    pub(crate) context: Context,
-    /// The domain that the settings name.
-    domain: Option<Arc<str>>,
 }
 
 impl Api {
-    pub(crate) fn new(link: Arc<Link>, domain: Option<&str>) -> Self {
-        let mut context = match domain {
-            Some(domain) => jetstream::with_domain(link.client.clone(), domain),
-            None => jetstream::new(link.client.clone()),
-        };
-        // The link sets the deadlines.
-        context.set_timeout(Duration::from_secs(120));
-        Self {
-            link,
-            context,
-            domain: domain.map(Arc::from),
-        }
-    }
-
     /// Whether other JetStream systems may share the subjects.
     pub(crate) fn has_domain(&self) -> bool {
-        self.domain.is_some() || self.link.client.server_info().domain.is_some()
+        self.link.domain.is_some() || self.link.client().server_info().domain.is_some()
     }
 
     pub(crate) async fn request<T: DeserializeOwned>(
@@ -65,7 +47,7 @@ impl Api {
         body: &Value,
     ) -> Attempt<T> {
         let request = async {
-            match self.context.request(subject, body).await {
+            match self.link.session().jetstream.request(subject, body).await {
                 Ok(response) => into_result(response),
                 Err(error) if error.kind() == RequestErrorKind::NoResponders => Err(self.absent()),
                 Err(error) => Err(Fault::transient(error)),
@@ -81,9 +63,9 @@ impl Api {
     }
 
     fn absent(&self) -> Fault {
-        let server = self.link.client.server_info();
+        let server = self.link.client().server_info();
         let text = "JetStream does not answer; check that JetStream is enabled for this user, and that its disk is not full";
-        match &self.domain {
+        match &self.link.domain {
             Some(domain) => Fault::transient(format_args!(
                 "JetStream does not answer in the domain {domain}; check that name and the leaf node's connection"
             )),
@@ -96,7 +78,7 @@ impl Api {
     pub(crate) async fn publish(&self, subject: String, bytes: Bytes) -> Attempt<()> {
         let (link, len) = (&self.link, bytes.len());
         let request = async {
-            let reply = link.client.request(subject, bytes).await;
+            let reply = link.client().request(subject, bytes).await;
             let response = serde_json::from_slice(&reply.map_err(Fault::transient)?.payload);
             into_result::<PublishAck>(response.map_err(Fault::transient)?).map(drop)
         };
@@ -130,7 +112,8 @@ impl Api {
     }
 
     async fn publish_window(&self, subject: &str, last: u64, messages: &[Bytes]) -> Attempt<()> {
-        let (client, inbox) = (&self.link.client, self.link.client.new_inbox());
+        let client = self.link.client();
+        let inbox = client.new_inbox();
         let window = async {
             let mut replies = client
                 .subscribe(inbox.clone())
@@ -159,7 +142,7 @@ impl Api {
     ///
     /// Each of them refuses a message that is meant for another stream, so nothing is stored.
     pub(crate) async fn streams_on(&self, subject: String) -> Attempt<Vec<String>> {
-        let client = &self.link.client;
+        let client = self.link.client();
         let (inbox, mut headers) = (client.new_inbox(), HeaderMap::new());
         headers.insert(NATS_EXPECTED_STREAM, "no stream");
         let census = async {

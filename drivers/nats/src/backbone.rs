@@ -33,7 +33,7 @@ use crate::requests::Requests;
 use crate::stream::{LONG_PAUSE, Stream, Warnings};
 use crate::terms::TermStream;
 use crate::watch::Watcher;
-use crate::{BackboneError, Credentials, Health, setup};
+use crate::{BackboneError, Credentials, Health, failover, setup};
 
 /// How long a starting station, and its nodes, wait until it has read the stored records.
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(8);
@@ -60,6 +60,8 @@ pub struct Backbone {
 
 impl Backbone {
     /// Uses the servers of one NATS cluster, each `nats://HOST:PORT` or `tls://HOST:PORT`.
+    ///
+    /// List them all, because a station cannot always use those that the cluster announces.
     ///
     /// # Errors
     /// [`BackboneError::Setting`] if an address is malformed or contains credentials.
@@ -325,6 +327,7 @@ impl Backbone {
             current,
         };
         tasks.spawn(records.run());
+        tasks.spawn(failover::check(self.connection, Arc::clone(&link)));
         let requests = Requests {
             station,
             link,
@@ -398,13 +401,14 @@ impl Backbone {
             only_grows: self.only_grows,
             refuses_when_full: self.refuses_when_full,
         };
-        Ok((Api::new(self.link().await?, self.domain.as_deref()), layout))
+        let link = self.link().await?;
+        Ok((Api { link }, layout))
     }
 
     async fn link(&self) -> Result<Arc<Link>, BackboneError> {
         let warnings = Warnings::default();
         loop {
-            match Link::connect(&self.connection, &self.health).await {
+            match Link::connect(&self.connection, self.domain.as_deref(), &self.health).await {
                 Err(error @ BackboneError::Unreachable { .. }) if self.waits => {
                     if warnings.is_due() {
                         tracing::warn!("waiting for NATS: {error}");

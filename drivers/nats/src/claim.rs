@@ -71,7 +71,7 @@ impl Streams {
     /// # Errors
     /// As for `survey`. The stations then get the stream back, if NATS allows that.
     pub async fn claim(&self, realm: RealmId, log: (&str, WallMs)) -> Result<Claim, TransferError> {
-        let (stream, inbox) = (self.log(realm), self.api.link.client.new_inbox());
+        let (stream, inbox) = (self.log(realm), self.api.link.client().new_inbox());
         let mut claim = Claim {
             realm,
             subject: self.layout.upload_subject(&inbox),
@@ -187,6 +187,16 @@ impl Streams {
             Ok(())
         };
         reopen.await.map_err(TransferError::at(&stream))
+    }
+
+    /// Whether an upload has left the stream of a realm in a state that the stations cannot use.
+    ///
+    /// # Errors
+    /// The stream is unavailable.
+    pub async fn is_closed(&self, realm: RealmId) -> Result<bool, TransferError> {
+        let stream = self.log(realm);
+        let info = inspect(&stream).await.map_err(TransferError::at(&stream))?;
+        Ok(info.is_some_and(|info| self.layout.is_closed(&info.config)))
     }
 
     /// Replaces a reserved stream with one that only the returned upload can use. The caller must

@@ -44,18 +44,23 @@ impl Connection {
                 })
             }
         };
-        // The requirement also covers the servers that a cluster announces later.
-        options = options.require_tls(self.servers.iter().any(ServerAddr::tls_required));
+        options = match self.requires_tls() {
+            // The requirement also covers the servers that a cluster announces.
+            true => options.require_tls(true),
+            // A server may still require TLS, and those that it announces then need TLS too.
+            false => options.tls_optional(),
+        };
         if let Some(file) = self.root_certificates.clone() {
-            options = options.require_tls(true).add_root_certificates(file);
+            options = options.add_root_certificates(file);
         }
         if let Some((certificate, key)) = self.client_certificate.clone() {
-            options = options
-                .require_tls(true)
-                .add_client_certificate(certificate, key);
+            options = options.add_client_certificate(certificate, key);
         }
         options
             .name("tidings station")
+            // An announced server needs a certificate for its own address, as a listed one does.
+            // By default, it would need one for the name of the server that has announced it.
+            .verify_discovered_servers_by_ip()
             .ping_interval(PING_INTERVAL)
             .request_timeout(None)
             .subscription_capacity(SUBSCRIPTION_CAPACITY)
@@ -69,6 +74,12 @@ impl Connection {
             .connect(&self.servers)
             .await
             .map_err(|error| describe(&error, self))
+    }
+
+    fn requires_tls(&self) -> bool {
+        self.servers.iter().any(ServerAddr::tls_required)
+            || self.root_certificates.is_some()
+            || self.client_certificate.is_some()
     }
 
     pub(crate) fn unreachable(&self, cause: String) -> BackboneError {
@@ -97,6 +108,13 @@ pub(crate) fn parse_server(text: &str) -> Result<ServerAddr, BackboneError> {
         ))
 }
 
+/// Leaves out the advice of async-nats, which names methods that an operator cannot call.
+pub(crate) fn tls_error(text: &str) -> BackboneError {
+    let cause = text.split_once("; tls_").map_or(text, |(cause, _)| cause);
+    let cause = cause.replace("require_tls(true)", "the station");
+    BackboneError::Tls(cause.replace(char::is_control, " "))
+}
+
 fn describe(error: &ConnectError, connection: &Connection) -> BackboneError {
     use ConnectErrorKind::{Authentication, AuthorizationViolation, Tls};
     let source = std::error::Error::source(error).unwrap_or(error);
@@ -108,7 +126,7 @@ fn describe(error: &ConnectError, connection: &Connection) -> BackboneError {
         .is_some_and(|inner| inner.is::<async_nats::rustls::Error>());
     match error.kind() {
         Authentication | AuthorizationViolation => BackboneError::NotAuthorized,
-        kind if kind == Tls || is_tls => BackboneError::Tls(cause),
+        kind if kind == Tls || is_tls => tls_error(&cause),
         _ => connection.unreachable(cause),
     }
 }

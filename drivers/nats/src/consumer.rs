@@ -21,6 +21,7 @@ use crate::api::{Api, REQUEST_TIMEOUT, insist};
 use crate::connection::SUBSCRIPTION_CAPACITY;
 use crate::fault::{Attempt, Fault};
 use crate::layout;
+use crate::session::Session;
 
 /// The server ends a pull after this time, which shows that the consumer still exists.
 const PULL_EXPIRY: Duration = Duration::from_secs(1);
@@ -36,6 +37,8 @@ pub(crate) const INACTIVE: Duration = Duration::from_secs(10);
 
 pub(crate) struct Consumer {
     api: Api,
+    /// The consumer and its subscription fail if this session ends.
+    session: Arc<Session>,
     consumer: PullConsumer,
     claim: Claim,
     inbox: Subject,
@@ -59,7 +62,8 @@ impl Consumer {
     }
 
     async fn create_once(api: &Api, stream: &Arc<str>, from: u64) -> Attempt<Self> {
-        let inbox = Subject::from(api.link.client.new_inbox());
+        let session = api.link.session();
+        let inbox = Subject::from(session.client.new_inbox());
         let name = inbox.replace('.', "_");
         let claim = Claim {
             api: api.clone(),
@@ -77,17 +81,21 @@ impl Consumer {
             ..Config::default()
         };
         let create = async {
-            let created = api.context.create_consumer_on_stream(config, stream).await;
+            let created = session
+                .jetstream
+                .create_consumer_on_stream(config, stream)
+                .await;
             let consumer = created.map_err(|error| match error.kind() {
                 ConsumerErrorKind::JetStream(error) => error.into(),
                 _ => Fault::transient(error),
             })?;
-            let messages = api.link.client.subscribe(inbox.clone()).await;
+            let messages = session.client.subscribe(inbox.clone()).await;
             Ok((consumer, messages.map_err(Fault::transient)?))
         };
         let (consumer, messages) = api.link.within(REQUEST_TIMEOUT, create).await?;
         Ok(Self {
             api: api.clone(),
+            session,
             consumer,
             claim,
             inbox,
@@ -182,7 +190,7 @@ impl Consumer {
             Ok(allowed @ 1..) => allowed.min(self.pull_messages),
             _ => self.pull_messages,
         };
-        self.pull_bytes = (PULL_BYTES + self.api.link.client.max_payload()).max(self.pull_bytes);
+        self.pull_bytes = (PULL_BYTES + self.session.client.max_payload()).max(self.pull_bytes);
         (self.bytes_left, self.received_before_pull) = (self.pull_bytes, self.received);
         let pull = BatchConfig {
             batch: self.messages_left,
@@ -198,7 +206,7 @@ impl Consumer {
         self.received += 1;
         self.messages_left = self.messages_left.saturating_sub(1);
         self.bytes_left = self.bytes_left.saturating_sub(message.length);
-        let context = self.api.context.clone();
+        let context = self.session.jetstream.clone();
         let message = jetstream::Message { message, context };
         let info = message.info()?;
         if info.consumer_sequence != self.received {

@@ -4,6 +4,8 @@
 //! then restart without loss, and a subscriber can resume at any station. Nodes still connect only
 //! to stations.
 //!
+//! The NATS client can raise `SIGPIPE`, so keep that signal ignored, as Rust does by default.
+//!
 //! ```no_run
 //! # async fn run(key: tidings::crypto::SecretKey) -> Result<(), Box<dyn std::error::Error>> {
 //! use tidings::RealmId;
@@ -31,6 +33,7 @@ mod demand;
 mod deprecated;
 mod download;
 mod error;
+mod failover;
 mod fault;
 mod health;
 #[doc(hidden)]
@@ -45,6 +48,7 @@ mod pages;
 mod payload;
 mod records;
 mod requests;
+mod session;
 mod setup;
 mod size;
 mod state;

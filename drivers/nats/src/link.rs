@@ -7,16 +7,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use async_nats::connection::State;
-use async_nats::{Client, ClientError, ConnectErrorKind, Event, ServerError, Subject, Subscriber};
-use futures_util::StreamExt;
-use tokio::sync::{Mutex, watch};
+use async_nats::{Client, ClientError, ConnectErrorKind, Event, ServerError};
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::connection::Connection;
+use crate::connection::{Connection, tls_error};
 use crate::fault::{Attempt, Fault};
 use crate::health::Source;
 use crate::payload::PayloadLimit;
+use crate::session::{Opener, Session, Sessions};
 use crate::{BackboneError, Health};
 
 /// A refused request is repeated well within this time.
@@ -27,45 +26,56 @@ const TRANSFER_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Link {
-    pub(crate) client: Client,
     pub(crate) health: Health,
     pub(crate) payload: PayloadLimit,
+    /// The JetStream domain that the settings name.
+    pub(crate) domain: Option<Arc<str>>,
+    sessions: Sessions,
     is_connected: watch::Receiver<bool>,
-    echo: Mutex<Echo>,
-}
-
-/// A subscription to which only this station publishes.
-#[derive(Debug)]
-struct Echo {
-    subject: Subject,
-    messages: Subscriber,
-    sent: u64,
 }
 
 impl Link {
     /// Tries each server once. The link then reconnects for as long as it lives.
     pub(crate) async fn connect(
         connection: &Connection,
+        domain: Option<&str>,
         health: &Health,
     ) -> Result<Arc<Self>, BackboneError> {
         let (state, is_connected) = watch::channel(false);
-        let problems = health.clone();
-        let on_event = move |event| handle_event(&event, &state, &problems);
-        let client = connection.connect(on_event).await?;
-        let subject = Subject::from(client.new_inbox());
-        let messages = client.subscribe(subject.clone()).await;
-        let echo = Echo {
-            messages: messages.map_err(|error| connection.unreachable(error.to_string()))?,
-            subject,
-            sent: 0,
-        };
-        Ok(Arc::new(Self {
-            payload: PayloadLimit::new(connection.clone(), client.clone()),
-            client,
+        let (problems, domain) = (health.clone(), domain.map(Arc::from));
+        let opener = Opener {
+            connection: connection.clone(),
+            domain: domain.clone(),
             health: health.clone(),
+            on_event: Arc::new(move |event| handle_event(&event, &state, &problems)),
+        };
+        let sessions = opener.start().await?;
+        Ok(Arc::new(Self {
+            health: health.clone(),
+            payload: PayloadLimit(sessions.clone()),
+            domain,
+            sessions,
             is_connected,
-            echo: Mutex::new(echo),
         }))
+    }
+
+    pub(crate) fn session(&self) -> Arc<Session> {
+        Arc::clone(&self.sessions.borrow())
+    }
+
+    /// The client of the current session. Do not keep it beyond one operation.
+    pub(crate) fn client(&self) -> Client {
+        self.session().client.clone()
+    }
+
+    /// Waits until another session has replaced the `old` one.
+    pub(crate) async fn until_replaced(&self, old: &Arc<Session>) {
+        let mut sessions = self.sessions.clone();
+        let is_new = |session: &Arc<Session>| !Arc::ptr_eq(session, old);
+        // The sender is gone only while the runtime shuts down.
+        if sessions.wait_for(is_new).await.is_err() {
+            std::future::pending::<()>().await;
+        }
     }
 
     /// Runs `request` until it ends, the connection breaks, or NATS has had `limit` to answer.
@@ -88,7 +98,7 @@ impl Link {
             for _ in 0..2 {
                 sleep(limit / 2).await;
                 if self.health.connection_problem().is_none()
-                    && timeout(ECHO_TIMEOUT, self.echo()).await.is_ok()
+                    && timeout(ECHO_TIMEOUT, self.session().echo()).await.is_ok()
                 {
                     cause = "NATS runs, but JetStream does not answer, as during an election or with a full disk";
                 }
@@ -104,7 +114,7 @@ impl Link {
     }
 
     pub(crate) fn is_connected(&self) -> bool {
-        self.client.connection_state() == State::Connected
+        self.session().is_connected()
     }
 
     fn unanswered(&self, cause: &str) -> Fault {
@@ -112,26 +122,14 @@ impl Link {
         problem.map_or_else(|| Fault::transient(cause), Fault::permanent)
     }
 
-    /// Returns when all that was queued in either direction has arrived.
-    async fn echo(&self) {
-        let mut echo = self.echo.lock().await;
-        echo.sent += 1;
-        let token = echo.sent.to_string();
-        let sent = self
-            .client
-            .publish(echo.subject.clone(), token.clone().into());
-        if sent.await.is_ok() {
-            while (echo.messages.next().await).is_some_and(|message| message.payload != token) {}
-        }
-    }
-
     /// Waits for a second in which bytes arrive while a request is held up behind them.
     pub(crate) async fn next_transfer(&self) {
-        let received = || self.client.statistics().in_bytes.load(Relaxed);
         loop {
+            let session = self.session();
+            let received = || session.client.statistics().in_bytes.load(Relaxed);
             let before = received();
             sleep(TRANSFER_INTERVAL).await;
-            if received() > before && self.echo.try_lock().is_err() && *self.is_connected.borrow() {
+            if received() > before && session.awaits_echo() && *self.is_connected.borrow() {
                 return;
             }
         }
@@ -159,6 +157,9 @@ fn handle_event(event: &Event, is_connected: &watch::Sender<bool>, health: &Heal
             );
             is_connected.send_replace(false);
         }
+        Event::Closed => {
+            is_connected.send_replace(false);
+        }
         Event::ServerError(_) | Event::SlowConsumer(_) => {
             tracing::warn!(cause = event.to_string(), "NATS reports a problem")
         }
@@ -171,15 +172,7 @@ fn permanent_problem(event: &Event) -> Option<(Source, String, Option<Duration>)
     let refusal = match event {
         Event::ServerError(ServerError::Other(text)) => text.replace(char::is_control, " "),
         Event::ClientError(ClientError::Other(text)) => {
-            use ConnectErrorKind::{Authentication, AuthorizationViolation, Tls};
-            let problem = [Authentication, AuthorizationViolation, Tls]
-                .into_iter()
-                .find(|kind| kind.to_string() == *text)?;
-            let error = match problem {
-                Tls => BackboneError::Tls(text.clone()),
-                _ => BackboneError::NotAuthorized,
-            };
-            return Some((Source::Login, error.to_string(), None));
+            return Some((Source::Login, login_error(text)?.to_string(), None));
         }
         _ => return None,
     };
@@ -197,4 +190,16 @@ fn permanent_problem(event: &Event) -> Option<(Source, String, Option<Duration>)
         return None;
     };
     Some((source, format!("NATS reports {refusal}; {next_step}"), life))
+}
+
+/// Reads the text with which the client reports a failed reconnection.
+fn login_error(text: &str) -> Option<BackboneError> {
+    use ConnectErrorKind::{Authentication, AuthorizationViolation, Tls};
+    if let Some(cause) = text.strip_prefix(&format!("{Tls}: ")) {
+        // A cause with an address concerns only that server, which may be an announced one. The
+        // outage can then end without an operator.
+        return (!cause.contains("://")).then(|| tls_error(cause));
+    }
+    let refusals = [Authentication, AuthorizationViolation].map(|kind| kind.to_string());
+    (refusals.iter().any(|refusal| refusal == text)).then_some(BackboneError::NotAuthorized)
 }

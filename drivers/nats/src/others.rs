@@ -47,9 +47,15 @@ impl Others {
         }
     }
 
+    /// Returns a future that ends once the current NATS client has been replaced.
+    pub(crate) fn next_session(&self) -> impl Future<Output = ()> {
+        let current = self.link.session();
+        async move { self.link.until_replaced(&current).await }
+    }
+
     /// Takes the tombstones of all stations that are connected to NATS at some time within `wait`.
     pub(crate) async fn ask(&self, wait: Duration) -> Result<(), async_nats::Error> {
-        let (client, end) = (&self.link.client, Instant::now() + wait);
+        let (client, end) = (self.link.client(), Instant::now() + wait);
         let inbox = Subject::from(client.new_inbox());
         let mut answers = client.subscribe(inbox.clone()).await?;
         loop {
@@ -74,8 +80,8 @@ impl Others {
 
     /// Subscribes to the questions and the announcements of the other stations.
     pub(crate) async fn listen(&self) -> Result<Subscriber, async_nats::Error> {
-        let messages = self.link.client.subscribe(self.both.clone()).await?;
-        timeout(SILENCE, self.link.client.flush()).await.ok();
+        let messages = self.link.client().subscribe(self.both.clone()).await?;
+        timeout(SILENCE, self.link.client().flush()).await.ok();
         Ok(messages)
     }
 
@@ -122,7 +128,7 @@ impl Others {
         // NATS closes the connection for a longer message. The client would queue any message
         // during an outage.
         if record.len() <= self.link.payload.get() && self.link.is_connected() {
-            self.link.client.publish(subject, record).await.ok();
+            self.link.client().publish(subject, record).await.ok();
         }
     }
 

@@ -110,7 +110,7 @@ impl Records {
     }
 
     /// Asks the other stations for the tombstones that the streams may lack, and then answers their
-    /// requests for the same.
+    /// requests for the same. It begins again with each new NATS client.
     async fn sync_with_others(&self) {
         let mut changes = self.current.subscribe();
         let has_read = changes.wait_for(|current| !current[..OTHERS].contains(&false));
@@ -119,7 +119,7 @@ impl Records {
             let is_long = |record| stream_of(record) == LONG;
             station.has_realm_key() || station.stored_records().any(is_long)
         });
-        let synced = async {
+        let sync = || async {
             let wait = if has_members { GRACE } else { Duration::ZERO };
             self.others.ask(wait).await?;
             // A term is announced only once, so the station listens before it is ready.
@@ -128,8 +128,12 @@ impl Records {
             self.others.serve(messages, || self.terms.doubt()).await;
             Ok::<_, async_nats::Error>(())
         };
-        if let Err(error) = synced.await {
-            tracing::error!(%error, "cannot reach the other stations; restart this one");
+        loop {
+            let next_session = self.others.next_session();
+            if let Err(error) = sync().await {
+                tracing::warn!(%error, "cannot reach the other stations");
+            }
+            next_session.await;
         }
     }
 

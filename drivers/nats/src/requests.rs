@@ -13,6 +13,7 @@ use tidings_tokio::StationHandle;
 use tokio::sync::{Mutex, oneshot};
 use tokio::task::JoinSet;
 
+use crate::anycast::Interest;
 use crate::demand::Demand;
 use crate::layout::Layout;
 use crate::link::Link;
@@ -121,18 +122,10 @@ impl Requests {
     }
 
     async fn subscribe(&mut self, subject: String) {
-        let (station, client) = (self.station.clone(), self.link.client.clone());
-        match client
-            .queue_subscribe(subject.clone(), anycast::QUEUE_GROUP.into())
-            .await
-        {
-            Ok(requests) => {
-                let (keep, stop) = oneshot::channel();
-                self.interests.insert(subject, keep);
-                self.tasks
-                    .spawn(anycast::serve(station, client, requests, stop));
-            }
-            Err(error) => tracing::warn!(cause = error.to_string(), "cannot receive anycasts"),
-        }
+        let interest = Interest::subscribe(Arc::clone(&self.link), subject.clone()).await;
+        let (keep, stop) = oneshot::channel();
+        self.interests.insert(subject, keep);
+        self.tasks
+            .spawn(anycast::serve(self.station.clone(), interest, stop));
     }
 }

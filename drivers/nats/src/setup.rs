@@ -33,7 +33,7 @@ pub(crate) async fn get(api: &Api, wanted: &Wanted) -> Attempt<Option<Info>> {
 
 async fn create(api: &Api, wanted: &Wanted) -> Attempt<Info> {
     // A lone server may have become a cluster since the station started.
-    let mut config = wanted.to_create(api.link.client.server_info().cluster.is_some());
+    let mut config = wanted.to_create(api.link.client().server_info().cluster.is_some());
     loop {
         let subject = format!("STREAM.CREATE.{}", config.name);
         let fault = match api.request(subject, &json!(config)).await {

@@ -98,7 +98,7 @@ impl Stream {
     ) -> Result<(Self, Info), BackboneError> {
         let stream = Self::new(api, wanted);
         let (name, started) = (stream.name().to_owned(), Instant::now());
-        let is_clustered = api.link.client.server_info().cluster.is_some();
+        let is_clustered = api.link.client().server_info().cluster.is_some();
         loop {
             let fault = match setup::get_or_create(api, &stream.wanted).await {
                 Ok(info) => {
@@ -163,7 +163,7 @@ impl Stream {
     /// A writer of entries that no station has made.
     pub(crate) fn writer(&self, info: &Info) -> StreamWriter {
         // The name of an inbox is unique.
-        let digest = Sha256::digest(self.api.link.client.new_inbox());
+        let digest = Sha256::digest(self.api.link.client().new_inbox());
         let id = RunId::new(std::array::from_fn(|index| digest[index]));
         StreamWriter::new(
             id,
@@ -174,7 +174,8 @@ impl Stream {
     /// The time that a message carries, if it was uploaded.
     pub(crate) async fn original_time(&self, sequence: u64) -> Attempt<Option<WallMs>> {
         let request = async {
-            let stream = self.api.context.get_stream_no_info(self.name()).await;
+            let session = self.api.link.session();
+            let stream = session.jetstream.get_stream_no_info(self.name()).await;
             let message = stream
                 .map_err(Fault::transient)?
                 .get_raw_message(sequence)

@@ -38,7 +38,7 @@ impl Streams {
     /// Begins to measure a history for the stream of a realm.
     pub fn size(&self, realm: RealmId) -> Size {
         let link = &self.api.link;
-        let subject = self.layout.upload_subject(&link.client.new_inbox());
+        let subject = self.layout.upload_subject(&link.client().new_inbox());
         let max_message = link.payload.get();
         Size {
             stream: self.log(realm),

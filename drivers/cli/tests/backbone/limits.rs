@@ -37,11 +37,12 @@ async fn is_routed(node: &Node, publication: Publish) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_accounts_max_payload_refuses_only_the_publication_that_exceeds_it() {
-    let Some(nats) = with_account("jetstream: enabled, limits { max_payload: 65536 }") else {
+async fn a_lowered_max_payload_of_an_account_refuses_only_the_publication_that_exceeds_it() {
+    let Some(nats) = with_account("jetstream: enabled, limits { max_payload: 500000 }") else {
         return;
     };
     let station = Watched::start(&nats.url(), &[]);
+    nats.reload("500000", "65536");
     let mut reader = subscribe(&station, request("demo/a")).await;
     let node = connect(&station).await;
     let publications = [
@@ -62,6 +63,9 @@ async fn an_accounts_max_payload_refuses_only_the_publication_that_exceeds_it() 
     assert_eq!(node.publish(large(70_000).one()).await.unwrap(), TOO_LARGE);
     station.logs("at most 65536 bytes");
     assert!(station.is_healthy());
+    // A station that starts later tells its nodes the limit.
+    let later = nats.station(&[]);
+    assert!(connect(&later).await.try_publish(large(70_000)).is_err());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -45,6 +45,11 @@ pub(crate) fn shell(line: &str) -> impl FnOnce(&Path) {
     }
 }
 
+fn edit_configuration(folder: &Path, from: &str, to: &str) {
+    let text = fs::read_to_string(folder.join("conf")).unwrap();
+    fs::write(folder.join("conf"), text.replace(from, to)).unwrap();
+}
+
 pub(crate) struct Nats {
     process: Option<Running>,
     program: PathBuf,
@@ -79,13 +84,18 @@ impl Nats {
 
     /// Starts three servers. Each has its index as its name.
     pub(crate) fn cluster() -> Option<Vec<Self>> {
+        Self::cluster_with("")
+    }
+
+    /// Like `cluster`, with further lines of configuration.
+    pub(crate) fn cluster_with(settings: &str) -> Option<Vec<Self>> {
         let ports = [(); 3].map(|()| reserve_port());
         let hosts = ports.each_ref().map(|port| port.local_addr().unwrap());
         let routes = hosts.map(|host| format!("nats://{host}"));
         let servers = ports.into_iter().enumerate().map(|(index, port)| {
             let cluster = format!("name: test, listen: '{}', routes: {routes:?}", hosts[index]);
-            let mut nats =
-                Self::start(&format!("server_name: '{index}'\ncluster {{ {cluster} }}"))?;
+            let own = format!("server_name: '{index}'\ncluster {{ {cluster} }}");
+            let mut nats = Self::start(&format!("{own}\n{settings}"))?;
             nats._cluster_port = Some(port);
             Some(nats)
         });
@@ -117,10 +127,15 @@ impl Nats {
 
     /// Restarts the server with `from` replaced in its configuration.
     pub(crate) fn reconfigure(&mut self, from: &str, to: &str) {
-        self.restart(|folder| {
-            let text = fs::read_to_string(folder.join("conf")).unwrap();
-            fs::write(folder.join("conf"), text.replace(from, to)).unwrap();
-        });
+        self.restart(|folder| edit_configuration(folder, from, to));
+    }
+
+    /// Like `reconfigure`, but the server keeps running.
+    pub(crate) fn reload(&self, from: &str, to: &str) {
+        edit_configuration(&self.folder, from, to);
+        self.signal("-HUP");
+        let log = || fs::read_to_string(self.folder.join("log")).unwrap();
+        wait_until(|| log().contains("Reloaded server configuration"));
     }
 
     pub(crate) fn stop(&mut self) {

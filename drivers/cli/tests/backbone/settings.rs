@@ -1,13 +1,12 @@
-//! Addresses, credentials, TLS and limits.
+//! Addresses, credentials and limits.
 
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 use async_nats::jetstream::stream::{Config, PersistenceMode};
 
-use crate::backbone::nats::{LONG_RECORDS, Nats, log_stream, program};
+use crate::backbone::nats::{LONG_RECORDS, Nats, log_stream};
 use crate::backbone::watched::Watched;
 use crate::common::{folder, publish, run, stderr};
 
@@ -108,43 +107,6 @@ fn only_the_right_credentials_log_in() {
         let station = nats.station(&[&config(&format!("{keys} = 'right'"))]);
         assert_eq!(publish(&station, &[], "hello").0, 0);
     }
-}
-
-#[test]
-fn tls_verifies_both_sides() {
-    let Some(openssl) = program("openssl") else {
-        return;
-    };
-    let folder = folder("certificates");
-    let [(cert, key), (other, _)] = ["ours", "other"].map(|name| {
-        let [cert, key] = ["pem", "key"].map(|extension| folder.join(name).with_extension(extension));
-        let flags = "req -x509 -newkey ed25519 -nodes -subj /CN=test -addext subjectAltName=IP:127.0.0.1 -config /dev/null";
-        let mut command = Command::new(&openssl);
-        command.args(flags.split(' ')).arg("-out").arg(&cert).arg("-keyout").arg(&key);
-        assert!(command.output().unwrap().status.success());
-        (cert, key)
-    });
-    let tls = format!(
-        "tls {{ cert_file: {cert:?}, key_file: {key:?}, ca_file: {cert:?}, verify: true, timeout: 60 }}"
-    );
-    let Some(nats) = Nats::start(&tls) else {
-        return;
-    };
-    let trusting = |ca| {
-        config(&format!(
-            "tls_ca = {ca:?}\ntls_cert = {cert:?}\ntls_key = {key:?}"
-        ))
-    };
-    fails_at(&nats.url(), &[&trusting(&other)], "TLS to NATS failed");
-    fails_at(
-        &nats.url(),
-        &[&config(&format!("tls_ca = {cert:?}"))],
-        "cannot join the backbone",
-    );
-    assert_eq!(
-        publish(&nats.station(&[&trusting(&cert)]), &[], "hello").0,
-        0
-    );
 }
 
 #[test]

@@ -1,0 +1,211 @@
+//! TLS to NATS, and the servers that a station accepts from a cluster's announcements.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::mpsc;
+use std::thread;
+
+use serde_json::{Value, json};
+
+use crate::backbone::nats::{Nats, program};
+use crate::backbone::settings::{SECRET, config, fails_at};
+use crate::backbone::watched::Watched;
+use crate::common::{TIMEOUT, folder, publish, wait_until};
+
+const BY_ADDRESS: &str = "IP:127.0.0.1";
+const NO_FAILOVER: &str = "cannot fail over";
+
+/// A self-signed certificate and its key.
+struct Certificate {
+    file: PathBuf,
+    key: PathBuf,
+}
+
+impl Certificate {
+    fn new(names: &str) -> Option<Self> {
+        let folder = folder("certificate");
+        let [file, key] = ["pem", "key"].map(|name| folder.join(name));
+        let flags = "req -x509 -newkey ed25519 -nodes -subj /CN=test -config /dev/null -addext";
+        let mut command = Command::new(program("openssl")?);
+        command.args(flags.split(' '));
+        command.arg(format!("subjectAltName={names}"));
+        command.arg("-out").arg(&file).arg("-keyout").arg(&key);
+        assert!(command.output().unwrap().status.success());
+        Some(Self { file, key })
+    }
+
+    /// The settings of a server that presents it. `more` has further keys of its block `tls`.
+    fn server(&self, more: &str) -> String {
+        let Self { file, key } = self;
+        format!("tls {{ cert_file: {file:?}, key_file: {key:?}, timeout: 60\n{more} }}")
+    }
+
+    /// The flag of a station that trusts it. `more` has further keys of the backbone.
+    fn trusted(&self, more: &str) -> String {
+        config(&format!("tls_ca = {:?}\n{more}", self.file))
+    }
+}
+
+/// Reads what a server sends before TLS.
+fn greeting(server: &TcpStream) -> Option<Value> {
+    let mut line = String::new();
+    BufReader::new(server).read_line(&mut line).ok()?;
+    serde_json::from_str(line.strip_prefix("INFO ")?).ok()
+}
+
+/// Starts three servers, and waits until the first one announces them all. Also returns whether it
+/// repeats that inside TLS.
+fn cluster(names: &str) -> Option<(Vec<Nats>, Certificate, bool)> {
+    let certificate = Certificate::new(names)?;
+    let servers = Nats::cluster_with(&certificate.server(""))?;
+    let info = || greeting(&TcpStream::connect(servers[0].address()).unwrap()).unwrap();
+    wait_until(|| info()["connect_urls"].as_array().map(Vec::len) == Some(3));
+    let version = info()["version"].as_str().unwrap().to_owned();
+    let minor: u32 = version.split('.').nth(1).unwrap().parse().unwrap();
+    Some((servers, certificate, minor >= 12))
+}
+
+#[track_caller]
+fn assert_serves(station: &Watched) {
+    assert_eq!(publish(station, &["--wait=100s"], "hello").0, 0);
+    assert!(!station.log().contains(NO_FAILOVER));
+}
+
+#[test]
+fn tls_verifies_both_sides() {
+    let [Some(ours), Some(other)] = [BY_ADDRESS; 2].map(Certificate::new) else {
+        return;
+    };
+    let Certificate { file, key } = &ours;
+    let Some(nats) = Nats::start(&ours.server(&format!("ca_file: {file:?}, verify: true"))) else {
+        return;
+    };
+    let client = format!("tls_cert = {file:?}\ntls_key = {key:?}");
+    let url = nats.url();
+    fails_at(&url, &[&other.trusted(&client)], "TLS to NATS failed");
+    fails_at(&url, &[&ours.trusted("")], "cannot join the backbone");
+    let station = nats.station(&[&ours.trusted(&client)]);
+    assert_eq!(publish(&station, &[], "hello").0, 0);
+}
+
+#[test]
+fn a_server_without_tls_is_refused_if_the_address_asks_for_tls() {
+    let Some(nats) = Nats::start("") else { return };
+    let url = format!("tls://{}", nats.address());
+    fails_at(&url, &[], "does not offer it; check the certificates");
+}
+
+/// Listens on loopback, and passes each connection to `serve`.
+fn listen(mut serve: impl FnMut(TcpStream) -> Option<()> + Send + 'static) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    thread::spawn(move || {
+        for stream in listener.incoming() {
+            serve(stream.unwrap());
+        }
+    });
+    address
+}
+
+/// Connects a station to a server, whose greeting then announces these `urls`.
+fn relay(mut station: TcpStream, server: TcpStream, urls: &[String]) -> Option<()> {
+    let mut info = greeting(&server)?;
+    info["connect_urls"] = json!(urls);
+    write!(station, "INFO {info}\r\n").ok()?;
+    let upstream = (station.try_clone().ok()?, server.try_clone().ok()?);
+    for (mut from, mut to) in [upstream, (server, station)] {
+        thread::spawn(move || {
+            io::copy(&mut from, &mut to).ok();
+            to.shutdown(Shutdown::Both).ok();
+        });
+    }
+    Some(())
+}
+
+#[test]
+fn a_server_that_the_greeting_announces_gets_no_login_without_tls() {
+    let Some(certificate) = Certificate::new(BY_ADDRESS) else {
+        return;
+    };
+    let login = format!("authorization {{ user: me, password: {SECRET}, timeout: 60 }}");
+    let Some(mut nats) = Nats::start(&format!("{login}\n{}", certificate.server(""))) else {
+        return;
+    };
+    // Each attempt to reconnect reports the first bytes that it has sent, if any.
+    let (refused, attempts) = mpsc::channel();
+    let received = refused.clone();
+    let plain = listen(move |mut station| {
+        station.write_all(b"INFO {}\r\n").ok()?;
+        let mut bytes = [0; 1024];
+        let len = station.read(&mut bytes).ok()?;
+        let text = String::from_utf8_lossy(&bytes[..len]);
+        received.send(text.into_owned()).ok()
+    });
+    let (server, urls) = (nats.address(), [format!("ws://{plain}"), plain.to_string()]);
+    let listed = listen(move |station| match TcpStream::connect(server) {
+        Ok(server) => relay(station, server, &urls),
+        Err(_) => refused.send(String::new()).ok(),
+    });
+    let flag = certificate.trusted("user = 'me'\npassword_file = 'right'");
+    let _station = Watched::start(&format!("tls://{listed}"), &[&flag]);
+    nats.kill();
+    // The station tries every server that it knows before it repeats one.
+    for _ in 0..5 {
+        let sent = attempts.recv_timeout(TIMEOUT).unwrap();
+        assert!(!sent.contains(SECRET), "{sent}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_station_survives_the_only_server_that_it_lists_or_has_warned() {
+    let Some((mut servers, certificate, announces_in_tls)) = cluster(BY_ADDRESS) else {
+        return;
+    };
+    let flag = certificate.trusted("");
+    let station = Watched::start(&servers[0].url(), &[&flag, "-v"]);
+    if announces_in_tls {
+        station.logs("can fail over");
+        servers[0].kill();
+        assert_serves(&station);
+    } else {
+        station.logs("list them all in --backbone");
+        station.logs("before 2.12");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn servers_without_a_certificate_for_their_address_must_be_listed() {
+    let Some((mut servers, certificate, _)) = cluster("DNS:localhost") else {
+        return;
+    };
+    let flag = certificate.trusted("");
+    let url = |server: &Nats| format!("tls://localhost:{}", server.address().port());
+    Watched::start(&url(&servers[0]), &[&flag]).logs(NO_FAILOVER);
+
+    // This station has no choice but to begin with the first server.
+    let urls = Vec::from_iter(servers.iter().map(url));
+    servers[1].stop();
+    servers[2].stop();
+    let station = Watched::spawn(&urls.join(","), &[&flag, "-v"]);
+    station.logs("connected to NATS");
+    servers[1].restart(|_| ());
+    servers[2].restart(|_| ());
+    let station = station.ready();
+    servers[0].kill();
+    assert_serves(&station);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_station_without_tls_fails_over_to_an_announced_server() {
+    let Some(mut servers) = Nats::cluster() else {
+        return;
+    };
+    let station = Watched::start(&servers[0].url(), &["-v"]);
+    servers[0].kill();
+    assert_eq!(publish(&station, &["--wait=100s"], "hello").0, 0);
+}
