@@ -19,7 +19,6 @@ use tidings_nats::internal::{
 use super::saves::Saves;
 use super::sending::{self, Fallible, now};
 use crate::startup::backbone::past::upload_name;
-use crate::terminal::stderr::log;
 
 /// The settings that the operator has requested for the new stream.
 #[derive(Clone, Copy)]
@@ -28,6 +27,15 @@ pub(super) struct Requested {
     pub(super) settings: Settings,
     /// The value of `--keep-bytes`, which is the only way to make the stream smaller.
     pub(super) size: Option<u64>,
+}
+
+/// How far a replacement has come. A step counts once it has begun, because it may be cancelled.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Planned,
+    Closing,
+    Replacing,
+    Finished,
 }
 
 pub(super) struct Replacement {
@@ -42,6 +50,7 @@ pub(super) struct Replacement {
     exact_size: Option<u64>,
     size: Size,
     claim: Option<Claim>,
+    stage: Stage,
 }
 
 impl Replacement {
@@ -68,6 +77,7 @@ impl Replacement {
             exact_size: requested.size,
             size: streams.size(realm),
             claim: None,
+            stage: Stage::Planned,
         };
         if target == Target::Uploaded && plan.has_uploaded_saves(streams).await? {
             // An upload that was killed may have left the stream closed, or its saves in place.
@@ -120,6 +130,7 @@ impl Replacement {
     /// Closes the stream, saves its publications, and reserves the room for the whole history.
     pub(super) async fn prepare(&mut self, streams: &mut Streams) -> Fallible<()> {
         let (realm, (name, end)) = (self.realm(), name_and_end(&self.store));
+        self.stage = Stage::Closing;
         let claim = self.claim.insert(streams.claim(realm, (&name, end)).await?);
         let (settings, unsaved) = (claim.settings(), claim.unsaved());
         if let Some(unsaved) = unsaved {
@@ -139,21 +150,30 @@ impl Replacement {
         self.claim.as_ref().expect("`prepare` has made the claim")
     }
 
-    /// Gives the stream back to the stations. Do not call this after `begin` has succeeded.
-    pub(super) async fn abandon(&self, streams: &Streams) {
-        let Some(claim) = &self.claim else { return };
-        match streams.release(claim).await {
-            Ok(true) => self.saves.discard_written(),
-            Ok(false) => {}
-            Err(error) => log(format_args!(
-                "warning: the stations cannot use the realm until an upload has ended, because it stays closed: {error}"
-            )),
+    /// Gives the stream back to the stations after a failed or cancelled step, unless it may be
+    /// deleted already. Returns whether the realm is open.
+    pub(super) async fn abandon(&self, streams: &Streams) -> Fallible<bool> {
+        match (self.stage, &self.claim) {
+            (Stage::Replacing, _) => return Ok(false),
+            (Stage::Finished, _) => return Ok(true),
+            (Stage::Planned, _) => {}
+            (Stage::Closing, None) => streams.reopen(self.realm()).await?,
+            (Stage::Closing, Some(claim)) => {
+                if streams.release(claim).await? {
+                    self.saves.discard_written();
+                }
+            }
         }
+        // An earlier upload may have deleted the stream.
+        Ok(!streams.is_closed(self.realm()).await?)
     }
 
     /// Deletes the stream, and creates the new one.
-    pub(super) async fn begin(&self, streams: &Streams) -> Fallible<Upload> {
-        Ok(streams.replace(self.claim(), self.settings).await?)
+    pub(super) async fn begin(&mut self, streams: &Streams) -> Fallible<Upload> {
+        self.stage = Stage::Replacing;
+        let replaced = streams.replace(self.claim(), self.settings).await;
+        // After a refusal, no request is under way, so `abandon` can see what is left to undo.
+        Ok(replaced.inspect_err(|_| self.stage = Stage::Closing)?)
     }
 
     /// Returns the number of publications.
@@ -163,8 +183,9 @@ impl Replacement {
     }
 
     /// Opens the new stream to the stations. All realms need the same `batch_signatures`.
-    pub(super) async fn finish(&self, upload: Upload, batch_signatures: bool) -> Fallible<()> {
+    pub(super) async fn finish(&mut self, upload: Upload, batch_signatures: bool) -> Fallible<()> {
         (upload.finish(now(), &self.upload_name(), batch_signatures)).await?;
+        self.stage = Stage::Finished;
         self.saves.set_aside();
         Ok(())
     }

@@ -4,15 +4,18 @@
 //! A *backbone* keeps a realm's history in NATS streams. This command moves a station there, or
 //! restores those streams from a backup. It skips a log that is uploaded already. It checks and
 //! prepares the `Replacement` of every stream, and sends the membership records, before it deletes
-//! any stream. A refusal up to then leaves the realms working.
+//! any stream. A refusal or a signal up to then leaves the realms working.
 //!
 //! Readers get a *gap*, a notice of possible loss, where the log is damaged. A restored log also
 //! ends with one, because the lost stream may have had later publications. If the stations have
 //! begun another stream since, its publications are saved first, and follow that gap.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use futures_util::future::join_all;
 use tidings::record::Record;
 use tidings::store::Retention;
 use tidings::{KeyId, RealmId};
@@ -22,6 +25,7 @@ use tidings_common::internal::{INCOMPLETE_BACKUP_FILE, RECORDS_FILE};
 use tidings_common::{LogStore, RecordStore, StateFile, StateFileError, StateFileLock};
 use tidings_nats::Backbone;
 use tidings_nats::internal::{Settings, Streams, Upload};
+use tokio::time::sleep;
 
 use super::progress::show_progress;
 use super::replacement::{Replacement, Requested};
@@ -40,6 +44,11 @@ use crate::terminal::format::{count, program};
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
 
+/// How long NATS gets to carry out a request that was under way when a signal arrived.
+const SETTLE: Duration = Duration::from_millis(300);
+/// How long reopening may continue once a shutdown is urgent. The process ends soon after that.
+const LAST_CHANCE: Duration = Duration::from_secs(1);
+
 /// Runs `tidings data upload`.
 pub(crate) async fn run(
     dir: &Path,
@@ -48,9 +57,8 @@ pub(crate) async fn run(
 ) -> Result<Exit, Failure> {
     let (folder, settings) = (Folder::new(dir.to_owned()), args.settings(dir)?);
     let (bookmarks, is_writable) = (Bookmarks::load(dir)?, tempfile::tempfile_in(dir).is_ok());
-    let done = Shutdown::cancels(upload((&folder, is_writable), &settings, bookmarks, flags)).await;
-    done.unwrap_or_else(|| Err(INTERRUPTED.into()))
-        .map_err(|why| Failure::usage(format!("cannot upload {folder}: {why}")))?;
+    let done = upload((&folder, is_writable), &settings, bookmarks, flags).await;
+    done.map_err(|why| Failure::usage(format!("cannot upload {folder}: {why}")))?;
     if !folder.operator_file().exists() || args.config.is_some() || !is_writable {
         log("the upload is complete. start the stations on that backbone");
         return Ok(Exit::Done);
@@ -95,15 +103,16 @@ async fn upload(
     if let Some(bytes) = flags.keep_bytes.or_else(|| settings.keep.bytes()) {
         backbone = backbone.keep_bytes(bytes);
     }
-    let mut streams = Streams::connect(&backbone).await?;
+    let mut streams = interruptible(Streams::connect(&backbone)).await?;
 
     // Nothing changes before every stream has been checked.
-    streams.check_signers(signers).await?;
+    interruptible(streams.check_signers(signers)).await?;
     let (mut plans, base) = (Vec::new(), is_writable.then(|| folder.path()));
     for store in stores {
         let (realm, base) = (store.realm(), base.unwrap_or_else(|| Path::new(".")));
         let requested = requested(realm, settings, flags.keep_bytes);
-        match Replacement::plan(&mut streams, store, base, bookmarks.get(realm), requested).await? {
+        let plan = Replacement::plan(&mut streams, store, base, bookmarks.get(realm), requested);
+        match interruptible(plan).await? {
             Some(plan) => plans.push(plan),
             None => log(format_args!(
                 "realm {} is uploaded already",
@@ -111,28 +120,47 @@ async fn upload(
             )),
         }
     }
-    let mut uploads = Vec::new();
-    if let Err(failure) = begin(&mut streams, &mut plans, &records, &mut uploads).await {
-        for plan in &plans[uploads.len()..] {
-            plan.abandon(&streams).await;
-        }
-        return Err(failure);
+    let bookmarks = base.map(|folder| (folder, &mut bookmarks));
+    let replaced = replace(&mut streams, &mut plans, &records, bookmarks, settings);
+    let result = interruptible(replaced).await;
+    if result.is_err() {
+        join_all(plans.iter().map(|plan| abandon(plan, &streams, settings))).await;
     }
+    result
+}
+
+/// Runs `work` until it ends or a signal arrives.
+async fn interruptible<T, E: Into<Box<dyn Error>>>(
+    work: impl Future<Output = Result<T, E>>,
+) -> Fallible<T> {
+    let done = Shutdown::cancels(work).await.ok_or(INTERRUPTED)?;
+    done.map_err(Into::into)
+}
+
+/// Carries out the plans. A writable folder comes with its `bookmarks`.
+async fn replace(
+    streams: &mut Streams,
+    plans: &mut [Replacement],
+    records: &[Record],
+    mut bookmarks: Option<(&Path, &mut Bookmarks)>,
+    settings: &StationPart,
+) -> Fallible<()> {
+    let mut uploads = begin(streams, plans, records).await?;
     let mut totals = Vec::new();
     for (plan, upload) in plans.iter_mut().zip(&mut uploads) {
         totals.push(plan.send(upload).await?);
     }
 
     let has_batches = plans.iter().any(|plan| plan.settings().batch_signatures);
-    for ((plan, upload), total) in plans.iter().zip(uploads).zip(totals) {
+    for ((plan, upload), total) in plans.iter_mut().zip(uploads).zip(totals) {
         plan.finish(upload, has_batches).await?;
         // The folder's host would otherwise take the end of that unused stream for a loss.
         if plan.was_unused()
-            && is_writable
+            && let Some((folder, bookmarks)) = &mut bookmarks
             && let Some(bookmark) = streams.bookmark(plan.realm()).await?
         {
             bookmarks.insert(plan.realm(), bookmark);
-            bookmarks.save(folder.path()).map_err(|it| it.to_string())?;
+            bookmarks.save(folder).map_err(|it| it.to_string())?;
         }
         log(format_args!(
             "uploaded {} publications of realm {}, which NATS keeps {}",
@@ -153,22 +181,47 @@ async fn upload(
     Ok(())
 }
 
-/// Replaces the streams once all are prepared, and adds their `uploads` in the same order.
+/// Replaces the streams once all are prepared, and returns their uploads in the same order.
 async fn begin(
     streams: &mut Streams,
     plans: &mut [Replacement],
     records: &[Record],
-    uploads: &mut Vec<Upload>,
-) -> Fallible<()> {
+) -> Fallible<Vec<Upload>> {
     for plan in &mut *plans {
         plan.prepare(streams).await?;
     }
     // No station serves a log before the revocations are there.
     streams.upload_records(records).await?;
+    let mut uploads = Vec::new();
     for plan in plans {
         uploads.push(plan.begin(streams).await?);
     }
-    Ok(())
+    Ok(uploads)
+}
+
+/// Reopens a realm after a failure or a signal, or else warns that it stays closed.
+async fn abandon(plan: &Replacement, streams: &Streams, settings: &StationPart) {
+    if Shutdown::is_requested() {
+        sleep(SETTLE).await;
+    }
+    let deadline = async {
+        Shutdown::urgent().await;
+        sleep(LAST_CHANCE).await;
+    };
+    let is_open = tokio::select! {
+        is_open = plan.abandon(streams) => is_open,
+        () = deadline => Err("NATS does not answer".into()),
+    };
+    let realm = label(plan.realm(), settings);
+    match is_open {
+        Ok(true) => {}
+        Ok(false) => log(format_args!(
+            "warning: realm {realm} stays closed until you repeat the upload"
+        )),
+        Err(why) => log(format_args!(
+            "warning: realm {realm} may stay closed until you repeat the upload: {why}"
+        )),
+    }
 }
 
 /// The keys that have signed the folder's records, for each of its realms. The settings may be
