@@ -123,7 +123,7 @@ pub(super) enum Step {
     /// Restarts a node, whose reader passes its stored position to a request with this filter.
     ChangeFilter(usize, &'static str),
     BackUp(usize),
-    /// Restarts a station from its last backup.
+    /// Restarts a station from its last backup. The first is made at the start of the run.
     Restore(usize),
     Revoke(usize),
     /// Starts the bed's own faults with this seed, or stops them.

@@ -1,7 +1,5 @@
 //! Plays a plan on the bed, with an application on each node, and has the checker judge it.
 
-use std::collections::BTreeMap;
-
 use tidings::internal::checker::{unexplained_failures, violations};
 use tidings::testbed::{Backup, Host, Setup, Testbed};
 use tidings::{Admission, Duration, Publish, Sources};
@@ -47,7 +45,7 @@ struct Run<'a> {
     machines: Vec<Machine>,
     applications: Vec<Application<'a>>,
     /// By the index of the station.
-    backups: BTreeMap<usize, Backup>,
+    backups: Vec<Backup>,
     /// Each fact and each call has its own value.
     values: u32,
     failures: Vec<Failure>,
@@ -91,10 +89,10 @@ impl<'a> Run<'a> {
         });
         let mut run = Self {
             applications: applications.collect(),
+            backups: Vec::from_iter((0..plan.stations.count).map(|it| bed.backup(bed.station(it)))),
             bed,
             plan,
             machines,
-            backups: BTreeMap::new(),
             values: 0,
             failures: Vec::new(),
         };
@@ -158,8 +156,7 @@ impl<'a> Run<'a> {
             Step::Restart(who) => self.restart(who, None),
             Step::ChangeFilter(node, filter) => self.restart(Who::Node(node), Some(filter)),
             Step::BackUp(station) => {
-                let backup = self.bed.backup(self.bed.station(station));
-                self.backups.insert(station, backup);
+                self.backups[station] = self.bed.backup(self.bed.station(station))
             }
             Step::Restore(station) => self.restore(station),
             Step::Revoke(node) => self.revoke(node),
@@ -292,10 +289,9 @@ impl Run<'_> {
     }
 
     fn restore(&mut self, station: usize) {
-        if let Some(backup) = self.backups.remove(&station) {
-            self.machine(Who::Station(station)).wake();
-            self.bed.restore_backup(self.bed.station(station), &backup);
-        }
+        self.machine(Who::Station(station)).wake();
+        self.bed
+            .restore_backup(self.bed.station(station), &self.backups[station]);
     }
 }
 

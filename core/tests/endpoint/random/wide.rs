@@ -89,9 +89,8 @@ fn draw_limits<L: Clone>(dice: &mut Dice, all: &[Limit<L>]) -> Vec<Limit<L>> {
 /// Draws what a node does, among this many nodes.
 type Traffic = fn(&mut Dice, usize, usize) -> Step;
 
-const TRAFFIC: [Traffic; 9] = [
+const TRAFFIC: [Traffic; 8] = [
     |dice, node, _| Step::Publish(node, dice.choose(&TOPICS), Some(dice.choose(&TTLS_S))),
-    |dice, node, _| Step::Publish(node, dice.choose(&MANY_TOPICS), Some(dice.choose(&TTLS_S))),
     |dice, node, _| Step::Burst(node, dice.choose(&[2, 3, 8]), &[TOPICS[0]]),
     |dice, node, _| Step::Burst(node, dice.choose(&[6, 12, 40]), &MANY_TOPICS),
     // The longest overflows the queue of submissions.
@@ -127,8 +126,8 @@ const COMMON_FAULTS: [Fault; 14] = [
     |_, hit| until_recovery(hit.any, Step::Suspend(hit.any)),
     |_, hit| until_recovery(Who::Node(hit.node), Step::Hold(hit.node)),
     |_, hit| until_recovery(Who::Node(hit.node), Step::Finish(hit.node)),
-    |_, hit| (Step::Restart(Who::Node(hit.node)), None),
-    |_, hit| (Step::Restart(Who::Station(hit.station)), None),
+    |_, hit| until_recovery(Who::Node(hit.node), Step::Stop(Who::Node(hit.node))),
+    |_, hit| (Step::Restore(hit.station), None),
     |_, hit| (Step::BackUp(hit.station), Some(Step::Restore(hit.station))),
     |_, hit| (Step::BackUp(hit.station), Some(Step::Restore(hit.station))),
     |dice, hit| disk_fault(dice, Who::Node(hit.node)),
@@ -171,6 +170,16 @@ fn disk_fault(dice: &mut Dice, who: Who) -> (Step, Option<Step>) {
     until_recovery(who, kind(who, dice.choose(&DISK_DELAYS_MS)))
 }
 
+/// Draws what interrupts the traffic of a node while that may still be under way.
+type Interruption = fn(usize, Victims) -> Step;
+
+const INTERRUPTIONS: [Interruption; 4] = [
+    |node, _| Step::Reset(Who::Node(node)),
+    |node, _| Step::Reset(Who::Node(node)),
+    |_, hit| Step::Restart(Who::Node(hit.node)),
+    |_, hit| Step::Restart(Who::Station(hit.station)),
+];
+
 /// What the episodes of one plan are made of.
 struct Episodes {
     nodes: usize,
@@ -178,6 +187,10 @@ struct Episodes {
     faults: Vec<Fault>,
     rare_fault: Fault,
     victims: Vec<Victims>,
+    /// One in this many steps of traffic is interrupted.
+    interrupt_every: usize,
+    /// Idle nodes take time too, so most plans have none.
+    has_long_waits: bool,
 }
 
 impl Episodes {
@@ -194,38 +207,47 @@ impl Episodes {
             traffic: dice.sample(&TRAFFIC, 4),
             faults: dice.sample(&COMMON_FAULTS, 4),
             rare_fault: dice.choose(&RARE_FAULTS),
+            interrupt_every: dice.choose(&[3, 8, 50]),
+            has_long_waits: dice.one_in(3),
         }
     }
 
     fn draw(&self, dice: &mut Dice, steps: &mut Vec<Step>) {
         let mut ends = Vec::new();
-        for _ in 0..8 + dice.below(16) {
+        self.begin_fault(dice, steps, &mut ends);
+        for _ in 0..6 + dice.below(14) {
             match dice.below(16) {
-                0..=2 if ends.len() < MOST_OPEN_FAULTS => {
-                    let (begin, end) = self.draw_fault(dice);
-                    steps.push(begin);
-                    ends.extend(end);
-                }
-                0..=4 if !ends.is_empty() => steps.push(ends.remove(dice.below(ends.len()))),
-                5..=7 if dice.one_in(20) => steps.push(Step::Wait(dice.choose(&LONG_WAITS_S))),
-                5..=7 => steps.push(Step::Wait(dice.choose(&WAITS_S))),
+                0..=2 if ends.len() < MOST_OPEN_FAULTS => self.begin_fault(dice, steps, &mut ends),
+                0..=3 if !ends.is_empty() => steps.push(ends.remove(dice.below(ends.len()))),
+                4..=6 => steps.push(self.draw_wait(dice, 16)),
                 _ => self.draw_traffic(dice, steps),
             }
         }
-        steps.extend(ends);
-        if dice.one_in(6) {
-            steps.push(Step::Wait(dice.choose(&LONG_WAITS_S)));
+        // A host often meets traffic before it has recovered.
+        for end in ends {
+            steps.push(end);
+            self.draw_traffic(dice, steps);
         }
+        steps.push(self.draw_wait(dice, 4));
         if dice.one_in(2) {
             steps.push(Step::Check);
         }
     }
 
-    fn draw_fault(&self, dice: &mut Dice) -> (Step, Option<Step>) {
+    fn begin_fault(&self, dice: &mut Dice, steps: &mut Vec<Step>, ends: &mut Vec<Step>) {
         let victims = dice.choose(&self.victims);
-        match dice.one_in(10) {
+        let (begin, end) = match dice.one_in(12) {
             true => (self.rare_fault)(dice, victims),
             false => dice.choose(&self.faults)(dice, victims),
+        };
+        steps.push(begin);
+        ends.extend(end);
+    }
+
+    fn draw_wait(&self, dice: &mut Dice, long_every: usize) -> Step {
+        match self.has_long_waits && dice.one_in(long_every) {
+            true => Step::Wait(dice.choose(&LONG_WAITS_S)),
+            false => Step::Wait(dice.choose(&WAITS_S)),
         }
     }
 
@@ -234,11 +256,14 @@ impl Episodes {
         steps.push(match dice.below(8) {
             0 => Step::Commit(node),
             1 | 2 => Step::Publish(node, dice.choose(&TOPICS), None),
+            3 => Step::Publish(node, dice.choose(&MANY_TOPICS), Some(dice.choose(&TTLS_S))),
             _ => dice.choose(&self.traffic)(dice, node, self.nodes),
         });
-        // The node's links break while that traffic may be under way.
-        if dice.one_in(8) {
-            steps.extend([Step::Reset(Who::Node(node)), Step::Wait(1)]);
+        if dice.one_in(self.interrupt_every) {
+            for _ in 0..=dice.below(3) {
+                let victims = dice.choose(&self.victims);
+                steps.extend([dice.choose(&INTERRUPTIONS)(node, victims), Step::Wait(1)]);
+            }
         }
     }
 }
