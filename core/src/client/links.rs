@@ -154,7 +154,8 @@ impl Links {
             connections: Connections::new(settings, config.limits.answers),
             unresponsive: BTreeSet::new(),
             dialler: Dialler::new(now, &config.stations, seed, actions)
-                .with_max_wait(config.max_retry_wait),
+                .with_max_wait(config.max_retry_wait)
+                .avoiding_wrong_keys(),
             resend_for: config.resend_for,
             pass: None,
         }
