@@ -59,9 +59,7 @@ mod world;
 use alloc::vec::Vec;
 
 #[doc(hidden)]
-#[doc(hidden)]
-pub use self::capacity::Outage;
-pub use self::capacity::{Burst, Workload};
+pub use self::capacity::{Burst, Outage, Workload};
 #[doc(hidden)]
 pub use self::membership::Deployment;
 #[doc(hidden)]
