@@ -2,6 +2,8 @@
 //!
 //! Every benchmark checks its output in each iteration.
 
+extern crate alloc;
+
 mod codec;
 mod dedup;
 mod fan_out;
@@ -11,6 +13,7 @@ mod publish;
 mod receive;
 mod seal;
 mod tls;
+mod tree;
 
 use std::cell::{LazyCell, RefCell};
 use std::time::Duration;
@@ -36,6 +39,7 @@ fn main() {
         fan_out::benchmarks,
         hub::benchmarks,
         tls::benchmarks,
+        tree::benchmarks,
     ] {
         benchmarks(&mut criterion);
     }

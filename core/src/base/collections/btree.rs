@@ -13,6 +13,7 @@
 )]
 
 mod iter;
+mod leaves;
 mod map;
 mod set;
 #[cfg(test)]

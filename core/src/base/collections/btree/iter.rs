@@ -6,7 +6,7 @@
 use alloc::vec::{self, Vec};
 use core::{fmt, slice};
 
-use super::map::Place;
+use super::leaves::Place;
 
 pub(crate) struct Iter<'a, K, V> {
     leaves: &'a [Vec<(K, V)>],
@@ -171,7 +171,7 @@ impl<'a, K, V> Iterator for IterMut<'a, K, V> {
     type Item = (&'a K, &'a mut V);
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.leaf.len() == 0 {
+        while self.leaf.len() == 0 {
             self.leaf = self.leaves.next()?.iter_mut();
         }
         self.leaf.next().map(|(key, value)| (&*key, value))
@@ -196,7 +196,7 @@ impl<K, V> Iterator for IntoIter<K, V> {
     type Item = (K, V);
 
     fn next(&mut self) -> Option<(K, V)> {
-        if self.leaf.len() == 0 {
+        while self.leaf.len() == 0 {
             self.leaf = self.leaves.next()?.into_iter();
         }
         self.leaf.next()

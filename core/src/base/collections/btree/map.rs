@@ -1,8 +1,12 @@
 //! A B-tree of two levels, which needs little code for each type of key and value.
 //!
 //! A lookup is two binary searches. A change moves the entries of one leaf. It moves the list of
-//! leaves only when a leaf splits or becomes empty, which is cheap up to 100,000 entries or so.
-//! Like a node of the standard tree, a leaf holds at most about twice the memory of its entries.
+//! leaves only when a leaf splits or becomes empty, which is cheap up to 100,000 entries or so. A
+//! queue of any length is cheap too, because empty leaves at the front stay in the list.
+//!
+//! Once the leaves are on average less than a quarter full, one pass merges them. They are then at
+//! least half full, so many changes share the cost of each pass. Like a node of the standard tree,
+//! a leaf holds at most about twice the memory of its entries.
 
 use alloc::vec::Vec;
 use core::borrow::Borrow;
@@ -11,6 +15,7 @@ use core::ops::{Bound, Index, RangeBounds};
 use core::{fmt, iter, mem};
 
 use super::iter::{IntoIter, Iter, IterMut, Keys, Values};
+use super::leaves::{self, Place, trim};
 
 /// The most entries of a leaf.
 pub(super) const MAX_LEAF: usize = 64;
@@ -18,15 +23,13 @@ pub(super) const MAX_LEAF: usize = 64;
 /// A map of up to this many entries keeps its memory, so that it does not allocate for each change.
 const SMALL: usize = 4;
 
-/// The index of a leaf, and an index in that leaf or at its end.
-pub(super) type Place = (usize, usize);
-
 /// Each method behaves like its namesake in [`alloc::collections::BTreeMap`].
 #[derive(Clone)]
 pub(crate) struct BTreeMap<K, V> {
-    /// A leaf is empty only if it is the only one. It stays, so that a map which is often empty
-    /// does not allocate for each entry.
+    /// The leaves before `first` are empty. Another leaf is empty only if it is the only one. It
+    /// stays, so that a map which is often empty does not allocate for each entry.
     pub(super) leaves: Vec<Vec<(K, V)>>,
+    first: usize,
     len: usize,
 }
 
@@ -41,6 +44,7 @@ impl<K, V> BTreeMap<K, V> {
     pub(crate) const fn new() -> Self {
         Self {
             leaves: Vec::new(),
+            first: 0,
             len: 0,
         }
     }
@@ -58,7 +62,7 @@ impl<K, V> BTreeMap<K, V> {
     }
 
     pub(crate) fn iter(&self) -> Iter<'_, K, V> {
-        Iter::new(&self.leaves, (0, 0), (self.leaves.len(), 0))
+        Iter::new(&self.leaves, (self.first, 0), (self.leaves.len(), 0))
     }
 
     pub(crate) fn iter_mut(&mut self) -> IterMut<'_, K, V> {
@@ -86,7 +90,7 @@ impl<K, V> BTreeMap<K, V> {
     }
 
     pub(crate) fn first_key_value(&self) -> Option<(&K, &V)> {
-        let (key, value) = self.leaves.first()?.first()?;
+        let (key, value) = self.leaves.get(self.first)?.first()?;
         Some((key, value))
     }
 
@@ -96,7 +100,7 @@ impl<K, V> BTreeMap<K, V> {
     }
 
     pub(crate) fn first_entry(&mut self) -> Option<OccupiedEntry<'_, K, V>> {
-        let place = (0, 0);
+        let place = (self.first, 0);
         (self.len > 0).then_some(OccupiedEntry { map: self, place })
     }
 
@@ -107,14 +111,11 @@ impl<K, V> BTreeMap<K, V> {
     }
 
     pub(crate) fn pop_first(&mut self) -> Option<(K, V)> {
-        (self.len > 0).then(|| self.remove_at((0, 0)))
+        (self.len > 0).then(|| self.remove_at((self.first, 0)))
     }
 
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
-        // The leaves before `kept` have entries left, and the empty ones collect behind them.
-        let mut kept = 0;
-        for leaf in 0..self.leaves.len() {
-            let entries = &mut self.leaves[leaf];
+        for entries in &mut self.leaves {
             let mut len = 0;
             for at in 0..entries.len() {
                 let (key, value) = &mut entries[at];
@@ -128,11 +129,8 @@ impl<K, V> BTreeMap<K, V> {
             if self.len > SMALL {
                 trim(entries);
             }
-            self.leaves.swap(kept, leaf);
-            kept += usize::from(len > 0);
         }
-        self.leaves.truncate(kept.max(1));
-        trim(&mut self.leaves);
+        self.merge_leaves();
     }
 
     /// Returns the entry at `place`. From the end of a leaf, `place` first moves to the next one.
@@ -150,13 +148,13 @@ impl<K, V> BTreeMap<K, V> {
     fn insert_at(&mut self, (mut leaf, mut at): Place, key: K, value: V) -> &mut V {
         let is_last = leaf + 1 == self.leaves.len();
         match self.leaves.get_mut(leaf) {
-            None => self.leaves.insert(leaf, Vec::new()),
+            None => leaves::insert(&mut self.leaves, leaf, Vec::new()),
             Some(full) if full.len() == Self::LEAF => {
                 // Ascending keys leave full leaves behind.
                 let appends = is_last && at == Self::LEAF;
                 let split = if appends { at } else { Self::LEAF / 2 };
                 let upper = full.split_off(split);
-                self.leaves.insert(leaf + 1, upper);
+                leaves::insert(&mut self.leaves, leaf + 1, upper);
                 if appends || at > split {
                     (leaf, at) = (leaf + 1, at - split);
                 }
@@ -167,25 +165,44 @@ impl<K, V> BTreeMap<K, V> {
         &mut self.leaves[leaf].insert_mut(at, (key, value)).1
     }
 
-    /// Afterwards, `seek` finds the following entry from the same place.
+    /// Afterwards, any other entry may have a new place.
     fn remove_at(&mut self, (leaf, at): Place) -> (K, V) {
         let entries = &mut self.leaves[leaf];
         let entry = entries.remove(at);
         self.len -= 1;
-        if entries.is_empty() && self.len > 0 {
-            self.leaves.remove(leaf);
-            trim(&mut self.leaves);
-        } else if self.len > SMALL {
+        if self.len > SMALL {
             trim(entries);
+        }
+        if entries.is_empty() && self.len > 0 {
+            if leaf == self.first {
+                self.first += 1;
+            } else {
+                leaves::remove(&mut self.leaves, leaf);
+            }
+        }
+        if self.leaves.len() > 1 + self.len / (Self::LEAF / 4) {
+            self.merge_leaves();
         }
         entry
     }
-}
 
-/// Returns the memory that a list no longer needs, because leaves never merge.
-fn trim<T>(list: &mut Vec<T>) {
-    if list.capacity() > 2 * list.len() {
-        list.shrink_to(list.len() + list.len() / 4);
+    /// Merges all neighbours that fit into one leaf, and removes the empty leaves.
+    #[cold]
+    fn merge_leaves(&mut self) {
+        let Some((mut merged, others)) = self.leaves.split_first_mut() else {
+            return;
+        };
+        for next in others {
+            if merged.len() + next.len() <= Self::LEAF {
+                merged.append(next);
+            } else {
+                merged = next;
+            }
+        }
+        self.first = 0;
+        let kept = leaves::pack(&mut self.leaves);
+        self.leaves.truncate(kept);
+        leaves::shrink(&mut self.leaves);
     }
 }
 
@@ -278,7 +295,9 @@ impl<K: Ord, V> BTreeMap<K, V> {
             loop {
                 let (key, value) = self.seek(&mut place).filter(|it| keys.contains(&it.0))?;
                 if select(key, value) {
-                    return Some(self.remove_at(place));
+                    let entry = self.remove_at(place);
+                    place = self.before(&entry.0);
+                    return Some(entry);
                 }
                 place.1 += 1;
             }
@@ -292,7 +311,7 @@ impl<K: Ord, V> BTreeMap<K, V> {
         match keys.start_bound() {
             Bound::Included(key) => self.before(key),
             Bound::Excluded(key) => self.after(key),
-            Bound::Unbounded => (0, 0),
+            Bound::Unbounded => (self.first, 0),
         }
     }
 
@@ -329,26 +348,30 @@ impl<K: Ord, V> BTreeMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        // Each step compares `key` with one entry. The first steps choose among the leaves.
-        let (mut leaf, mut low, mut high) = (None, 1, self.leaves.len());
-        loop {
-            if low < high {
-                let middle = (low + high) / 2;
-                let place = leaf.map_or((middle, 0), |leaf| (leaf, middle));
-                match key.cmp(self.leaves[place.0][place.1].0.borrow()) {
-                    Ordering::Less => high = middle,
-                    Ordering::Equal => return Ok(place),
-                    Ordering::Greater => low = middle + 1,
-                }
-            } else if let Some(leaf) = leaf {
-                return Err((leaf, low));
-            } else {
-                high = self.leaves.get(low - 1).map_or(0, Vec::len);
-                (leaf, low) = (Some(low - 1), 0);
+        let (mut leaf, mut end) = (self.first, self.leaves.len());
+        while leaf + 1 < end {
+            let middle = (leaf + end) / 2;
+            match key.cmp(self.leaves[middle][0].0.borrow()) {
+                Ordering::Less => end = middle,
+                _ => leaf = middle,
             }
         }
+        let entries = self.leaves.get(leaf).ok_or((0, 0))?;
+        let (mut low, mut high) = (0, entries.len());
+        while low < high {
+            let middle = (low + high) / 2;
+            match key.cmp(entries[middle].0.borrow()) {
+                Ordering::Less => high = middle,
+                Ordering::Equal => return Ok((leaf, middle)),
+                Ordering::Greater => low = middle + 1,
+            }
+        }
+        Err((leaf, low))
     }
 }
+
+/// The standard map is `Unpin` with any entries, and so must be the public types that hold a map.
+impl<K, V> Unpin for BTreeMap<K, V> {}
 
 impl<K, V> Default for BTreeMap<K, V> {
     fn default() -> Self {

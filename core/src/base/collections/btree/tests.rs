@@ -199,3 +199,54 @@ fn a_thinned_map_returns_its_memory() {
         }
     }
 }
+
+/// A change can move the whole list of leaves, so that list must shrink with the map.
+#[test]
+fn the_leaves_of_a_thinned_map_merge() {
+    type Map = BTreeMap<u32, u32>;
+    const LEN: u32 = 100_000;
+    fn remove(map: &mut Map, keys: impl Iterator<Item = u32>) {
+        (keys.filter(|key| key % 64 != 0)).for_each(|key| _ = map.remove(&key));
+    }
+    let ways: [fn(&mut Map); 5] = [
+        |map| remove(map, 0..LEN),
+        |map| remove(map, (0..LEN).rev()),
+        |map| remove(map, (0..LEN).map(|key| key * 7919 % LEN)),
+        |map| map.retain(|key, _| key % 64 == 0),
+        |map| _ = map.extract_if(.., |key, _| key % 64 != 0).count(),
+    ];
+    for (way, thin) in ways.into_iter().enumerate() {
+        let mut map = Map::from_iter((0..LEN).map(|key| (key, key)));
+        thin(&mut map);
+        assert!(map.keys().copied().eq((0..LEN).step_by(64)));
+        for key in (0..LEN).step_by(64) {
+            let (leaves, len) = (map.leaves.len(), map.len());
+            assert!(leaves <= 1 + len / 16, "{leaves} for {len}, way {way}");
+            assert_eq!(map.pop_first(), Some((key, key)));
+        }
+    }
+}
+
+#[test]
+fn a_long_queue_rarely_moves_its_leaves() {
+    const LEN: u64 = 50_000;
+    let mut queue = BTreeMap::from_iter((0..LEN).map(|key| (key, [key; 16])));
+    let (mut moved, mut most_leaves) = (0, 0);
+    for key in 0..10 * LEN {
+        if key < 9 * LEN {
+            queue.insert(key + LEN, [key + LEN; 16]);
+        }
+        let leaves = queue.leaves.len();
+        assert_eq!(queue.pop_first(), Some((key, [key; 16])));
+        // The list becomes shorter only if its leaves move.
+        moved += if queue.leaves.len() < leaves {
+            leaves
+        } else {
+            0
+        };
+        most_leaves = most_leaves.max(leaves);
+    }
+    assert!(moved as u64 <= LEN, "{moved} leaves have moved");
+    assert!(most_leaves as u64 <= LEN / 4 + 2, "{most_leaves} leaves");
+    assert_eq!((queue.leaves.len(), queue.len()), (1, 0));
+}
