@@ -15,7 +15,8 @@
 //! their holds take are limited.
 //!
 //! A fact that was admitted can then wait long for its decryption key. At the end of such a wait, a
-//! *review* looks its publisher up again, to learn of a theft of that publisher's key.
+//! *review* looks its publisher up again, to learn of a theft of that publisher's key. If that
+//! lookup fails or cannot start, the fact is held or dropped as a new one would be.
 //!
 //! `policies` has each subscription's sources. `deferred` stores the facts that wait. `holds` lets
 //! them outlast a lookup, for a reader that withholds credit. `tenures` has the terms (periods of
@@ -53,7 +54,7 @@ use crate::inbound::verdicts::{
     Decision, LookupId, LookupResult, SourceAnswer, VerdictCache, VerdictSlot,
 };
 use crate::record::Record;
-use crate::rules::patience::{Delay, Patience, RETRY_AFTER};
+use crate::rules::patience::{Delay, Patience, RETRY_AFTER, Review};
 use crate::{AskId, LinkId, NodeId, Notice, SubscriptionId};
 
 /// Once this many facts of new strangers wait, they count in full against the reader's credit. A
@@ -91,7 +92,7 @@ pub(super) struct Released {
     pub(super) tenure: Option<Arc<Tenure>>,
     /// The readers whose facts go on waiting after a failure.
     pub(super) delays: Vec<(SubscriptionId, Delay)>,
-    /// The lanes whose review has ended, whatever its result.
+    /// The lanes whose review has ended. It has failed if `rejection` is a loss.
     pub(super) reviewed: Vec<LaneRef>,
     /// The lookups that the caller must start.
     pub(super) lookups: Vec<NewLookup>,
@@ -120,8 +121,8 @@ pub(super) struct Admission {
     tenures: Tenures,
     pub(super) deferred: DeferredFacts,
     holds: Holds,
-    /// The lanes that wait for each review. A lane waits for at most one.
-    reviews: BTreeMap<LookupId, Vec<LaneRef>>,
+    /// The lanes under review, by what they wait for. They keep a hold open, as its facts do.
+    reviews: BTreeMap<Wait, Vec<LaneRef>>,
     /// The bytes that one reader keeps for strangers whose lookups have failed.
     max_undecided: usize,
     /// Whether any link is up.
@@ -152,6 +153,13 @@ impl Admission {
     /// Stops holding facts for a subscription. Returns those that no other reader is waiting for.
     pub(super) fn detach(&mut self, reader: SubscriptionId) -> Released {
         let waiters = self.deferred.remove_reader(reader);
+        self.reviews.retain(|wait, _| match wait {
+            Wait::Hold(key) if key.0 == reader => {
+                self.holds.close(*key);
+                false
+            }
+            _ => true,
+        });
         self.abandon(waiters, DropReason::Unanswered)
     }
 
@@ -200,42 +208,47 @@ impl Admission {
         date: WallMs,
     ) -> Option<NewLookup> {
         let mut lookups = Vec::new();
-        self.find_lookup(now, (key, link), date, &mut lookups);
+        self.decisions.clear();
+        let judgement = self.judge(now, key, link, Some(date), &mut lookups)?;
+        if let Ok(lookup) = lookup_of(judgement.decision) {
+            self.verdicts.leave(lookup);
+        }
         lookups.pop()
     }
 
-    /// Makes a lane wait for a lookup of its publisher, if a new fact would have to. Returns
-    /// whether it does. Only a term can show a theft, so other sources need no review.
+    /// Decides on the facts of a lane as on a new fact of this date. If the result is `Pending`,
+    /// the lane later appears in `Released::reviewed`. Only a term can show a theft, so other
+    /// sources need no review.
     pub(super) fn review(
         &mut self,
         now: Now,
         (lane, link): (LaneRef, LinkId),
         (publisher, date): (NodeId, WallMs),
         lookups: &mut Vec<NewLookup>,
-    ) -> bool {
+    ) -> Review {
         let key = (lane.subscription, publisher);
-        if self.policies.wants_terms(key.0)
-            && let Some(lookup) = self.find_lookup(now, (key, link), date, lookups)
-        {
-            self.reviews.entry(lookup).or_default().push(lane);
-            return true;
+        if !self.policies.wants_terms(key.0) {
+            return Review::Done;
         }
-        false
-    }
-
-    /// Returns the lookup for which a fact of this date would wait, without counting such a fact.
-    fn find_lookup(
-        &mut self,
-        now: Now,
-        (key, link): (HoldKey, LinkId),
-        date: WallMs,
-        lookups: &mut Vec<NewLookup>,
-    ) -> Option<LookupId> {
         self.decisions.clear();
-        let judgement = self.judge(now, key, link, Some(date), lookups)?;
-        let lookup = lookup_of(judgement.decision).ok()?;
-        self.verdicts.leave(lookup);
-        Some(lookup)
+        let wait = match self.holds.get(key) {
+            Some(_) => Ok(Wait::Hold(key)),
+            None => match self.judge(now, key, link, Some(date), lookups) {
+                Some(Judgement { decision, .. }) if !matches!(decision, Decision::Admit(_)) => {
+                    self.wait_for(now, (key, link), decision, || true)
+                }
+                _ => return Review::Done,
+            },
+        };
+        match wait {
+            Ok(wait) => {
+                self.reviews.entry(wait).or_default().push(lane);
+                // The facts stay in their lane, so they take no slot of the lookup.
+                self.leave(wait, Load::default());
+                Review::Pending
+            }
+            Err(rejection) => rejection.loss().map_or(Review::Done, Review::Failed),
+        }
     }
 
     /// Returns the rejection that a publication would get even with a valid signature, unless the
@@ -462,7 +475,12 @@ impl Admission {
     fn leave(&mut self, wait: Wait, load: Load) {
         match wait {
             Wait::Lookup(lookup) => self.verdicts.leave(lookup),
-            Wait::Hold(key) => self.holds.subtract(key, load),
+            Wait::Hold(key) => {
+                self.holds.subtract(key, load);
+                if !self.reviews.contains_key(&wait) {
+                    self.holds.close_if_empty(key);
+                }
+            }
         }
     }
 
@@ -550,7 +568,7 @@ impl Admission {
     fn release(&mut self, now: Now, id: LookupId, result: LookupResult) -> Released {
         let mut released = Released {
             waiters: self.deferred.take_all(Wait::Lookup(id)),
-            reviewed: self.reviews.remove(&id).unwrap_or_default(),
+            reviewed: self.reviews.remove(&Wait::Lookup(id)).unwrap_or_default(),
             rejection: match result {
                 LookupResult::Admit => None,
                 LookupResult::Refuse(reason) => Some(Rejection::Refused(reason)),
@@ -595,6 +613,8 @@ impl Admission {
                 self.holds.close(key);
                 let waiters = self.deferred.take_all(Wait::Hold(key));
                 released.waiters.extend(waiters);
+                let lanes = self.reviews.remove(&Wait::Hold(key));
+                released.reviewed.extend(lanes.unwrap_or_default());
             }
         }
     }

@@ -59,7 +59,7 @@ use crate::base::time::{Duration, Instant, Now, WallMs};
 use crate::code::{DropReason, EndReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
 use crate::journal::record;
-use crate::rules::patience::Delay;
+use crate::rules::patience::{Delay, Review};
 use crate::wire::Positions;
 use crate::{NodeId, RealmId, StationRef, SubscriptionId};
 
@@ -479,13 +479,10 @@ impl Subscriptions {
         }
     }
 
-    /// Retries lanes that were waiting for a key or a review.
+    /// Retries lanes that were waiting for a key.
     pub(crate) fn wake(&mut self, host: &mut dyn Host, lanes: impl IntoIterator<Item = LaneRef>) {
         for lane in lanes {
-            self.update(host, lane.subscription, |s, cx| {
-                s.set_under_review(lane.id, false);
-                s.sync(cx, lane.id);
-            });
+            self.update(host, lane.subscription, |s, cx| s.sync(cx, lane.id));
         }
     }
 
@@ -496,11 +493,22 @@ impl Subscriptions {
             .next_fact(lane.id)
     }
 
-    /// Keeps a lane's facts back until [`wake`](Self::wake).
-    pub(crate) fn hold_for_review(&mut self, lane: LaneRef) {
-        if let Some(subscriber) = self.subscribers.get_mut(lane.subscription) {
-            subscriber.set_under_review(lane.id, true);
+    /// Sets the state of a lane's review. `Pending` keeps its facts back until `end_review`.
+    pub(crate) fn start_review(&mut self, lane: LaneRef, review: Review) {
+        let subscriber = self.subscribers.get_mut(lane.subscription);
+        if let Some(state) = subscriber.and_then(|it| it.review_mut(lane.id)) {
+            *state = review;
         }
+    }
+
+    /// Releases or drops the facts of a lane whose review was pending.
+    pub(crate) fn end_review(&mut self, host: &mut dyn Host, lane: LaneRef, result: Review) {
+        self.update(host, lane.subscription, |s, cx| {
+            if let Some(state @ Review::Pending) = s.review_mut(lane.id) {
+                *state = result;
+                s.sync(cx, lane.id);
+            }
+        });
     }
 
     /// The pausing subscriptions whose queues are full. With each comes whether withholding credit

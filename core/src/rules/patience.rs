@@ -9,6 +9,7 @@
 
 use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant};
+use crate::code::DropReason;
 use crate::keyring::{MAX_ROTATION_MS, backoff, jittered};
 
 /// After this time, a wait ends in a notice.
@@ -59,6 +60,17 @@ impl Patience {
             Self::Unlimited => true,
         }
     }
+}
+
+/// The state of the lookup that checks a publisher again, after its facts have waited for their key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Review {
+    /// The publisher needs no lookup, or the lookup has given a verdict.
+    Done,
+    /// The facts wait for a verdict.
+    Pending,
+    /// No verdict came in time, so the facts are dropped.
+    Failed(DropReason),
 }
 
 /// A failure that facts are waiting out.

@@ -4,7 +4,7 @@
 //! A reader that withholds credit (uses flow control) limits what its stations send, so it need not
 //! drop facts when a lookup fails or cannot start. It opens a *hold* for the publisher instead. A
 //! hold always waits either for a running lookup or for the time of its retry. It only counts its
-//! facts, which `deferred` stores, and it closes when the last one leaves.
+//! facts, which `deferred` stores, and `Admission` closes it when nothing waits in it.
 //!
 //! A *stranger* is a publisher that the reader has never admitted. Strangers must not use up the
 //! credit, so this part keeps the total load of their holds for each reader. It enforces no limit
@@ -91,9 +91,11 @@ impl Holds {
         self.change(key, |hold| hold.load += load);
     }
 
-    /// Takes facts out of a hold, and closes it if it is then empty.
     pub(super) fn subtract(&mut self, key: HoldKey, load: Load) {
         self.change(key, |hold| hold.load -= load);
+    }
+
+    pub(super) fn close_if_empty(&mut self, key: HoldKey) {
         if self.get(key).is_some_and(|hold| hold.load.items == 0) {
             self.close(key);
         }

@@ -31,6 +31,7 @@ use crate::client::upstream::Renewal;
 use crate::code::{DropReason, ObjectFault, SourceRefusal};
 use crate::journal::record;
 use crate::latest::Refused;
+use crate::rules::patience::Review;
 use crate::wire::{Freshness, Object, Proof, Publication, Via, capability};
 use crate::{AskId, NodeId, SubscriptionId, WallMs, topic};
 
@@ -491,18 +492,16 @@ impl Client {
     }
 
     /// Looks up the publisher of a lane that has waited for a distributor, unless its verdict is
-    /// still fresh. Returns whether the lane waits for that lookup.
+    /// still fresh. Returns whether the lane waits for a verdict.
     pub(super) fn start_review(&mut self, lane: LaneRef) -> bool {
         let (link, mut lookups) = (self.links.ids().into_iter().next(), Vec::new());
         let Some((link, fact)) = link.zip(self.subscriptions.next_fact(lane)) else {
             return false;
         };
-        let waits = (self.admission).review(self.now, (lane, link), fact, &mut lookups);
-        if waits {
-            self.subscriptions.hold_for_review(lane);
-        }
+        let review = (self.admission).review(self.now, (lane, link), fact, &mut lookups);
+        self.subscriptions.start_review(lane, review);
         lookups.into_iter().for_each(|it| self.start_lookup(it));
-        waits
+        review == Review::Pending
     }
 
     /// Continues with facts that have waited for a lookup.
@@ -513,8 +512,10 @@ impl Client {
         for lookup in released.lookups {
             self.start_lookup(lookup);
         }
-        if !released.reviewed.is_empty() {
-            self.with_subscriptions(|all, host| all.wake(host, released.reviewed));
+        for lane in released.reviewed {
+            let loss = released.rejection.and_then(Rejection::loss);
+            let result = loss.map_or(Review::Done, Review::Failed);
+            self.with_subscriptions(|all, host| all.end_review(host, lane, result));
         }
         // A view may be waiting for a publisher's admission.
         if released.rejection.is_none() {

@@ -26,6 +26,7 @@ use crate::base::time::{Duration, Instant, Now};
 use crate::inbound::lane::{
     Knowledge, Lane, LaneConfig, LaneItem, Offer, OfferResult, OrderSlot, Repeat,
 };
+use crate::rules::patience::Review;
 
 /// A reorder buffer in its full form, with the counts and flags that its subscription keeps for it.
 #[derive(Debug)]
@@ -42,8 +43,8 @@ pub(super) struct ActiveLane {
     sealed: usize,
     /// Whether the lane is on its subscriber's list of lanes that wait for room in the queue.
     pub(super) blocked: bool,
-    /// Whether the lane holds its facts back until its publisher's membership is checked again.
-    pub(super) is_under_review: bool,
+    /// Whether the facts may leave, after their publisher's membership has been checked again.
+    pub(super) review: Review,
     /// Whether the lane was waiting for a missing message at the last `Lanes::store`.
     pub(super) is_waiting: bool,
     /// Whether the lane had anything pending at the last `Lanes::store`, or had paused its timeouts
@@ -61,7 +62,7 @@ impl ActiveLane {
         if let Some(mut lane) = spare {
             debug_assert_eq!((lane.bytes, lane.charged, lane.sealed), (0, 0, 0));
             lane.machine.renew(config);
-            (lane.blocked, lane.is_under_review) = (false, false);
+            (lane.blocked, lane.review) = (false, Review::Done);
             return lane;
         }
         Box::new(Self {
@@ -71,7 +72,7 @@ impl ActiveLane {
             counted_ready: Load::default(),
             sealed: 0,
             blocked: false,
-            is_under_review: false,
+            review: Review::Done,
             is_waiting: false,
             is_busy: false,
             wants_conflicts: false,
@@ -90,6 +91,10 @@ impl ActiveLane {
         is_open: bool,
         repeats: &mut Repeats,
     ) -> OfferResult<Delivery> {
+        // This fact was admitted, so there is a verdict again.
+        if let Review::Failed(_) = self.review {
+            self.review = Review::Done;
+        }
         let Offer { epoch, seq, .. } = fact.offer;
         let mut repeat = None;
         if epoch != 0 && !fact.offer.anycast {

@@ -40,7 +40,7 @@ use crate::client::fill_warning::FillWarning;
 use crate::code::{DropReason, EndReason, ObjectFault, SubscribeRefusal};
 use crate::inbound::lane::{Mode, Offer, OfferResult};
 use crate::journal::record;
-use crate::rules::patience::{Delay, Patience};
+use crate::rules::patience::{Delay, Patience, Review};
 use crate::{NodeId, RealmId, SubscriptionId, topic};
 
 #[derive(Debug)]
@@ -388,7 +388,7 @@ impl Subscriber {
         let Some((key, lane)) = self.lanes.get_mut(id) else {
             return;
         };
-        while lane.machine.is_ready() && !lane.is_under_review {
+        while lane.machine.is_ready() && lane.review != Review::Pending {
             if self.stream.is_full() {
                 if !mem::replace(&mut lane.blocked, true) {
                     self.blocked.push_back(id);
@@ -409,6 +409,18 @@ impl Subscriber {
                 self.stream
                     .notify_of_drops(cx, DropReason::HoldExpired, dropped);
                 continue;
+            }
+            if let Review::Failed(reason) = lane.review {
+                while let Some(fact) = lane.take_front_if(|_| true) {
+                    // A later run may get a verdict, so the position stays before the fact.
+                    self.commits.withhold(cx.now.wall, &fact);
+                    record!(cx.host, Entry::Discarded(self.id, Fact::of(&fact)));
+                    dropped += 1;
+                }
+                if dropped > 0 {
+                    self.stream.notify_of_drops(cx, reason, dropped);
+                    continue;
+                }
             }
             // An overflowed stream only counts its items, so they need no key.
             if let Some(sealed) = lane.sealed_front()
@@ -446,11 +458,8 @@ impl Subscriber {
         Some((fact.publisher(), fact.published_at()))
     }
 
-    /// Sets whether a lane waits for a new lookup of its publisher.
-    pub(super) fn set_under_review(&mut self, id: LaneId, is_under_review: bool) {
-        if let Some((_, lane)) = self.lanes.get_mut(id) {
-            lane.is_under_review = is_under_review;
-        }
+    pub(super) fn review_mut(&mut self, id: LaneId) -> Option<&mut Review> {
+        Some(&mut self.lanes.get_mut(id)?.1.review)
     }
 
     pub(super) fn handle_delay(&mut self, cx: &mut Context<'_>, delay: Delay) {

@@ -1,10 +1,10 @@
 //! Readers wait out an absent distributor, a lost link and a silent station.
 
 mod failover;
+mod thefts;
 
-use tidings::record::TermDraft;
+use tidings::OnFull;
 use tidings::wire::Positions;
-use tidings::{OnFull, WallMs};
 
 use super::*;
 use crate::common::words;
@@ -97,48 +97,6 @@ fn a_reader_keeps_its_facts_beyond_five_minutes_and_reports_the_delay() {
     assert_eq!(committed(&mut site, stream), start);
     restore_distributor(&mut site);
     assert_eq!(read(&mut site, stream), ["1", "2", "3", "4", "5"]);
-}
-
-#[test]
-fn facts_that_have_waited_for_their_key_are_dropped_only_if_the_publishers_key_was_stolen() {
-    type Change = fn(&mut Deployment, &mut TermDraft, WallMs);
-    let (delivered, dropped) = (&["1", "2", "3"][..], &["1", "dropped hold_expired 2"][..]);
-    let changes: [(Change, _); 3] = [
-        (|site, _, _| site.revoke(WRITER), delivered),
-        (|_, term, at| term.mark_stolen(at), dropped),
-        (
-            |_, term, _| term.mark_stolen(WallMs::new(0)),
-            &["dropped hold_expired 3"],
-        ),
-    ];
-    let put_term = |site: &mut Deployment, term: &TermDraft| {
-        let record = term.to_record(Deployment::realm(), site.net.now().wall);
-        let record = record.sign(&site.signer(Deployment::REALM_KEY)).unwrap();
-        assert!(site.put(0, &record) && site.put(1, &record));
-    };
-    for (change, expected) in changes {
-        let mut site = site(|config| config);
-        let mut term = TermDraft::new(site.id(WRITER));
-        term.reflect(&site.admit(WRITER), true);
-        put_term(&mut site, &term);
-        site.join(WRITER, PREFIX);
-        site.run_ms(100);
-        set_delay(&mut site, DISTRIBUTOR, Duration::from_secs(3600));
-        site.join(READER, PREFIX);
-        let request = Subscribe::new(Deployment::realm(), format!("{PREFIX}/*"), Sources::Invited);
-        let stream = subscribe(&mut site, request.reading());
-        publish(&mut site, WRITER, 1);
-        let after_first = site.net.now().wall;
-        publish(&mut site, WRITER, 2);
-        site.run_ms(7 * MINUTE);
-
-        change(&mut site, &mut term, after_first);
-        put_term(&mut site, &term);
-        restore_distributor(&mut site);
-        let mut words = read(&mut site, stream);
-        words.retain(|word| word != "delayed");
-        assert_eq!(words, expected);
-    }
 }
 
 #[test]
