@@ -2,6 +2,11 @@
 //!
 //! Every benchmark checks its output in each iteration.
 
+#![allow(
+    unexpected_cfgs,
+    reason = "`tree` compiles files of the core, which declares `for_speed`"
+)]
+
 extern crate alloc;
 
 mod codec;

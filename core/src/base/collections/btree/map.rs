@@ -344,18 +344,15 @@ impl<K: Ord, V> BTreeMap<K, V> {
     }
 
     /// Returns the place of `key`, or else the place at which to insert it.
+    #[cfg_attr(for_speed, inline)]
     fn search<Q: Ord + ?Sized>(&self, key: &Q) -> Result<Place, Place>
     where
         K: Borrow<Q>,
     {
-        let (mut leaf, mut end) = (self.first, self.leaves.len());
-        while leaf + 1 < end {
-            let middle = (leaf + end) / 2;
-            match key.cmp(self.leaves[middle][0].0.borrow()) {
-                Ordering::Less => end = middle,
-                _ => leaf = middle,
-            }
-        }
+        let leaf = match self.leaves.len() {
+            0 | 1 => 0,
+            _ => self.find_leaf(key),
+        };
         let entries = self.leaves.get(leaf).ok_or((0, 0))?;
         let (mut low, mut high) = (0, entries.len());
         while low < high {
@@ -367,6 +364,25 @@ impl<K: Ord, V> BTreeMap<K, V> {
             }
         }
         Err((leaf, low))
+    }
+
+    /// Returns the last leaf that begins at or before `key`, or else the first leaf.
+    ///
+    /// Most maps have one leaf. Without this loop, `search` is short enough to be inlined.
+    #[cfg_attr(for_speed, inline(never))]
+    fn find_leaf<Q: Ord + ?Sized>(&self, key: &Q) -> usize
+    where
+        K: Borrow<Q>,
+    {
+        let (mut leaf, mut end) = (self.first, self.leaves.len());
+        while leaf + 1 < end {
+            let middle = (leaf + end) / 2;
+            match key.cmp(self.leaves[middle][0].0.borrow()) {
+                Ordering::Less => end = middle,
+                _ => leaf = middle,
+            }
+        }
+        leaf
     }
 }
 
