@@ -1,11 +1,13 @@
 """Checks this tree against every release.
 
 build      only builds the released and the current commands
-programs   compiles each release's programs against the current crates
+programs   compiles each release's programs against the current crates, and checks that no public
+           type has lost an automatic trait
 files      uses what each release writes with the current command
 packages   runs each release's Python and JavaScript programs with the current packages
 wire       mixes released and current processes at a low rate
 streams    mixes them at full speed
+record     adds the automatic traits of the latest release to auto_traits.txt
 """
 
 import argparse
@@ -14,11 +16,12 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import auto_traits
 import files
 import packages
 import streams
 import wire
-from releases import RELEASES, Release, build_commands, check_programs
+from releases import RELEASES, Release, build_commands, check_programs, write_mirror
 from scene import Check, Failure
 
 # Each job's checks, and how many of them run at once. Those of `files` and `wire` spend much of
@@ -37,16 +40,22 @@ def main() -> None:
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("jobs", nargs="+", choices=["build", "programs", *SCENES], metavar="JOB")
+    choices = ["build", "programs", *SCENES, "record"]
+    parser.add_argument("jobs", nargs="+", choices=choices, metavar="JOB")
     parser.add_argument("--latest", action="store_true", help="check only the latest release")
     arguments = parser.parse_args()
     jobs = arguments.jobs
     releases = RELEASES[-1:] if arguments.latest else RELEASES
-    if jobs != ["programs"]:
+    if "record" in jobs:
+        auto_traits.record(RELEASES[-1])
+    if set(jobs) - {"programs", "record"}:
+        packages.build_python_package()
         build_commands(releases)
     if "packages" in jobs:
         packages.build_module()
     if "programs" in jobs:
+        write_mirror(releases)
+        auto_traits.write_assertions()
         check_programs(releases)
     passed = [run_scenes(job, releases) for job in jobs if job in SCENES]
     if not all(passed):

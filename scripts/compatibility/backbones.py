@@ -9,7 +9,7 @@ from pathlib import Path
 
 from formats import expect_format, expect_layout
 from history import ALL, EXPORT, KEEP, UP, member
-from releases import CURRENT, FIFTH, SEVENTH, SIXTH, Release
+from releases import CURRENT, EIGHTH, FIFTH, SEVENTH, SIXTH, Release
 from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, shifted_clock
 from terms import start_up
 
@@ -27,8 +27,11 @@ def checks(release: Release) -> Iterator[Check]:
         for name, one, other in release.directions:
             yield f"a {name} stream of layout 2", partial(check_upload, one, other)
             yield f"a {name} host on a backbone, and its backup", partial(check_backup, one, other)
-    if release.is_at_least(SEVENTH):
+    if release == SEVENTH:
         yield "the save of a released upload", partial(check_save, old)
+    if release.is_at_least(EIGHTH):
+        for name, one, other in release.directions:
+            yield f"the kept save of a {name} upload", partial(check_kept_save, one, other)
 
 
 def check_idle_stream(released: Path) -> None:
@@ -86,7 +89,7 @@ def check_upload(writer: Path, reader: Path) -> None:
 
 
 def check_save(released: Path) -> None:
-    """The release fails after it has deleted the stream, so only its save has the later line."""
+    """Release 0.1.6 fails after it has deleted the stream, so only its save has the later line."""
     with Scene() as scene:
         lines = "".join(f"{secrets.token_urlsafe(24_000)}\n" for _ in range(50))
         scene.write("large", lines)
@@ -105,6 +108,30 @@ def check_save(released: Path) -> None:
         # A gap stands between the log and the save.
         reader = scene.start(released, f"sub demo/lines --from open {EXPORT} {at}")
         reader.expect(code=1, stdout=f"{lines}later\n")
+
+
+def check_kept_save(writer: Path, reader: Path) -> None:
+    """The other version recognises a finished upload, and restores it with its save elsewhere."""
+    with Scene() as scene:
+        local, backbone = scene.station(writer, KEEP), scene.backbone()
+        scene.start(writer, f"pub demo/lines input {local.flag}").expect()
+        local.stop()
+        later = scene.station(writer, f"{backbone} --keep demo")
+        scene.run(writer, f"pub demo/lines -m later {later.flag}")
+        later.stop()
+        scene.run(writer, f"data upload data {backbone}")
+        again = scene.start(reader, f"data upload data {backbone}")
+        again.output()
+        again.wait_for("uploaded already")
+
+        # The manual gives this step for a backbone that has lost its streams after an upload.
+        (scene.folder / "data/uploaded-saves").rename(scene.folder / "data/saved-for-upload")
+        backbone = f"--backbone {scene.nats('restored')} --backbone-realm demo"
+        scene.run(reader, f"data upload data {backbone}")
+        at = scene.station(reader, f"{backbone} --keep demo").flag
+        # A gap stands between the log and the save.
+        replay = scene.start(writer, f"sub demo/lines --from open {EXPORT} {at}")
+        replay.expect(code=1, stdout=f"{ALL}later\n")
 
 
 def check_backup(writer: Path, reader: Path) -> None:

@@ -10,6 +10,7 @@ from typing import Any
 
 import backbones
 import derived_keys
+import endpoints
 import epochs
 import history
 import outbox
@@ -17,7 +18,7 @@ import passes
 import positions
 import relays
 import terms
-from releases import CURRENT, FIFTH, FIRST, FOURTH, SIXTH, THIRD, Release
+from releases import CURRENT, EIGHTH, FIFTH, FIRST, FOURTH, SIXTH, THIRD, Release
 from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, objects, shifted_clock
 
 
@@ -45,6 +46,8 @@ def checks(release: Release) -> Iterator[Check]:
         yield from backbones.checks(release)
     if release.is_at_least(SIXTH):
         yield from relays.checks(release)
+    if release.is_at_least(EIGHTH):
+        yield from endpoints.checks(release)
 
 
 def check_node_files(released: Path) -> None:

@@ -37,6 +37,10 @@ OUTDATED_JAVASCRIPT_TESTS = {
 SUITE_TIMEOUT = 600
 
 
+def build_python_package() -> None:
+    subprocess.run([ROOT / "drivers/python/run", "build"], check=True)
+
+
 def build_module() -> None:
     subprocess.run([MODULE / "run", "build"], check=True)
 

@@ -22,6 +22,8 @@ MIRROR = WORK / "workspace"
 CURRENT = TARGET / "debug/tidings"
 # The command that runs a program with the current Python package.
 WITH_PACKAGE = ("env", f"PYTHONPATH={TARGET}/python/site")
+# Released code runs too briefly to repay an optimised core.
+UNOPTIMISED = "--config=profile.test.package.tidings.opt-level=0"
 
 # A package, a target or a dependency, as `cargo metadata` describes it.
 Metadata = dict[str, Any]
@@ -43,6 +45,10 @@ class Release:
     def command(self) -> Path:
         return TARGET / f"debug/examples/tidings-{self.commit}"
 
+    def valve(self, crates: str) -> Path:
+        """The release's example `valve`, compiled with the `released` or the `current` crates."""
+        return TARGET / f"debug/examples/valve-{self.commit}-{crates}"
+
     @property
     def directions(self) -> list[tuple[str, Path, Path]]:
         """Both orders of the released and the current command, each with the name of the first."""
@@ -63,24 +69,45 @@ FIFTH = Release("0.1.4", "97fef204")
 SIXTH = Release("0.1.5", "7b137460")
 # This one added presence, a station's saved quotas and terms, and the saves of an upload.
 SEVENTH = Release("0.1.6", "730b78ff")
-# This one added the wrapped position of an `Endpoint`.
+# This one added the wrapped position of an `Endpoint`, and keeps the saves of an upload.
 EIGHTH = Release("0.1.7", "031c48e8")
 RELEASES = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH]
 
 
 def build_commands(releases: list[Release]) -> None:
-    """Builds the current command and Python package, and each release's command unoptimised."""
-    subprocess.run([ROOT / "drivers/python/run", "build"], check=True)
+    """Builds the current command, each release's command unoptimised, and the valves."""
     # With an example among the targets, cargo selects the features of the test build.
-    cargo(ROOT, "build", "--locked", "--bin=tidings", "--example=own_loop")
+    current = build(ROOT, "--locked", "--bin=tidings", "--example=own_loop")
     write_mirror(releases)
     examples = [f"--example={release.command.name}" for release in releases]
-    cargo(MIRROR, "build", *examples, "--config=profile.test.package.tidings.opt-level=0")
+    released = build(MIRROR, *examples, UNOPTIMISED)
+    for release in releases:
+        if release.is_at_least(EIGHTH):
+            compile_valve(release, "current", current[ROOT / "core"])
+            compile_valve(release, "released", released[release.tree / "core"])
+
+
+def build(workspace: Path, *arguments: str) -> dict[Path, Path]:
+    """Builds, and returns the compiled library of each crate by the crate's folder."""
+    lines = cargo(workspace, "build", *arguments, "--message-format=json-render-diagnostics")
+    return {
+        Path(message["manifest_path"]).parent: Path(file)
+        for message in map(json.loads, lines.splitlines())
+        for file in message.get("filenames", [])
+        if file.endswith(".rlib")
+    }
+
+
+def compile_valve(release: Release, crates: str, core: Path) -> None:
+    """Calls rustc itself, because cargo would compile the current core again for the mirror."""
+    source = release.tree / "core/examples/valve/main.rs"
+    libraries = [f"--extern=tidings={core}", f"-Ldependency={TARGET}/debug/deps"]
+    command = ["rustc", "--edition=2024", "--cap-lints=allow", *libraries, str(source)]
+    subprocess.run([*command, "-o", release.valve(crates)], cwd=ROOT, check=True)
 
 
 def check_programs(releases: list[Release]) -> None:
-    """Compiles each release's examples, tests and command against the current crates."""
-    write_mirror(releases)
+    """Compiles each release's examples, tests and command in the mirror, with the current crates."""
     cargo(MIRROR, "check", "--keep-going", "--test=released-*", CARGO_BIN_EXE_tidings="tidings")
     for release in releases:
         in_c = list(release.tree.glob("drivers/c/examples/*.c"))
@@ -91,11 +118,12 @@ def check_programs(releases: list[Release]) -> None:
         print(f"{count} programs of {release.version} compile unchanged")
 
 
-def cargo(workspace: Path, *arguments: str, **environment: str) -> None:
+def cargo(workspace: Path, *arguments: str, **environment: str) -> str:
+    """Runs cargo, and returns its standard output."""
     places = [f"--manifest-path={workspace}/Cargo.toml", f"--target-dir={TARGET}"]
     command = ["cargo", *arguments, "--profile=test", "--workspace", *places]
     # Cargo reads the compiler flags from the `.cargo` folder of its working directory.
-    subprocess.run(command, cwd=ROOT, env=os.environ | environment, check=True)
+    return subprocess.check_output(command, cwd=ROOT, env=os.environ | environment, text=True)
 
 
 def write_mirror(releases: list[Release]) -> None:
@@ -109,13 +137,18 @@ def write_mirror(releases: list[Release]) -> None:
     manifest = manifest.replace("\nmembers = [", '\nmembers = ["released/*", ', 1)
     (MIRROR / "Cargo.toml").write_text(manifest)
 
-    current = {crate["name"]: MIRROR / folder_of(crate, ROOT) for crate in members_of(ROOT)}
+    current = current_crates()
     for release in releases:
         for crate in crates_of(release):
             if programs_of(crate):
                 write_programs(release, crate, current)
             if crate["name"] == "tidings-cli":
                 write_command(release, crate)
+
+
+def current_crates() -> dict[str, Path]:
+    """Returns the folder of each current crate in the mirror."""
+    return {crate["name"]: MIRROR / folder_of(crate, ROOT) for crate in members_of(ROOT)}
 
 
 def write_programs(release: Release, crate: Metadata, current: dict[str, Path]) -> None:
@@ -136,6 +169,9 @@ def write_command(release: Release, crate: Metadata) -> None:
     """Writes a package that has the command as its example, and uses the release's own crates."""
     name = release.command.name
     dependencies = [each for each in crate["dependencies"] if each["kind"] is None]
+    if release.is_at_least(EIGHTH):
+        # The valve uses the same compiled core, and needs its own TLS.
+        next(each for each in dependencies if each["name"] == "tidings")["features"].append("tls")
     main = next(each["src_path"] for each in crate["targets"] if each["kind"] == ["bin"])
     write_package(name, crate, dependencies, [table("[example]", name=name, path=main)])
 
