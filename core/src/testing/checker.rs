@@ -22,13 +22,13 @@ mod calls;
 mod counts;
 mod facts;
 mod forgery;
-mod journal;
 mod limits;
 mod losses;
 mod notices;
 mod readers;
 mod refusals;
 mod samples;
+mod state;
 mod streams;
 mod submissions;
 mod views;
@@ -42,9 +42,9 @@ use core::fmt;
 use self::calls::Calls;
 use self::facts::Facts;
 pub use self::forgery::Forgery;
-pub use self::journal::{State, keep_journal, take_journal};
 use self::readers::Readers;
 use self::refusals::Refusals;
+pub use self::state::{State, keep_journal, take_journal};
 use self::submissions::Submissions;
 use self::views::Views;
 pub use self::world::{Fault, FaultId, World};
@@ -235,6 +235,9 @@ impl Checker {
             Entry::Service(entry) => {
                 if let ServiceEntry::Decided(label, decision) = &entry {
                     self.submissions.decide(label, *decision);
+                }
+                if let ServiceEntry::Arrived { label, .. } = &entry {
+                    facts.arrive(at, host.1, label);
                 }
                 self.refusals.read(host, at, entry);
             }

@@ -7,8 +7,8 @@ use core::ops::Index;
 
 use super::{Moment, SKEW_MS};
 use crate::collections::btree::BTreeMap;
-pub(super) use crate::journal::Fact;
-use crate::journal::{Run, Seen};
+use crate::journal::Fact;
+use crate::journal::{Label, Run, Seen};
 use crate::{NodeId, Notice, SequenceId, Ticket, WallMs};
 
 const DEFAULT_TTL_MS: u64 = 10 * 60 * 1000;
@@ -83,6 +83,8 @@ pub(super) struct Facts {
     /// By `FactId`.
     all: Vec<Known>,
     by_number: BTreeMap<Number, Vec<FactId>>,
+    /// When each number has first reached each node.
+    arrivals: BTreeMap<(NodeId, Number), Moment>,
     unsettled: Vec<((Run, Ticket), FactId)>,
 }
 
@@ -132,6 +134,18 @@ impl Facts {
 
     pub(super) fn accept(&mut self, at: Moment, id: FactId) {
         self.all[id.0].accepted.get_or_insert(at);
+    }
+
+    pub(super) fn arrive(&mut self, at: Moment, node: NodeId, label: &Label) {
+        let key = (node, number(&label.of, label.seq));
+        self.arrivals.entry(key).or_insert(at);
+    }
+
+    /// A time by which a station had accepted a fact. If its publisher has never learnt that, its
+    /// arrival at `node` shows it too.
+    pub(super) fn acceptance(&self, known: &Known, node: NodeId) -> Option<Moment> {
+        let arrival = || self.arrivals.get(&(node, known.fact.number())).copied();
+        known.accepted.or_else(arrival)
     }
 
     pub(super) fn mark_unsealed(&mut self, fact: Fact) {

@@ -121,10 +121,10 @@ impl<'a> Account<'a> {
         if self.request.until.is_some() {
             return;
         }
-        let mut unnamed = self.counts.total;
+        let (node, mut unnamed) = (self.reader.node(self.checker), self.counts.total);
         for (published, known) in self.checker.facts.published() {
             // "What the promise leaves out": no station has accepted it.
-            let Some(accepted) = known.accepted else {
+            let Some(accepted) = self.checker.facts.acceptance(known, node) else {
                 continue;
             };
             let is_missing = !self.arrived.contains(&known.id)

@@ -5,7 +5,7 @@
 
 use alloc::vec::Vec;
 
-use super::journal::is_idle;
+use super::state::is_idle;
 use super::{CALM_MS, Checker};
 use crate::journal::Run;
 use crate::{Endpoint, WallMs};

@@ -357,13 +357,14 @@ impl World {
         (from, to): (WallMs, WallMs),
         date: WallMs,
     ) -> bool {
-        let Some((published, accepted)) = known.published.zip(known.accepted) else {
+        let Some(published) = known.published else {
             return false;
         };
+        let accepted = known.accepted.map_or(date, |at| at.date);
         let hosts = self.stations_and(&[node, known.fact.of.publisher]);
         let Errors { behind, ahead } = self.errors_between(&hosts, published.date, date);
         let from = (self.earliest_date(&hosts, from, date)).min(from.saturating_sub(ahead));
-        from <= accepted.date && published.date.saturating_sub(behind) <= to
+        from <= accepted && published.date.saturating_sub(behind) <= to
     }
 
     /// Whether each station of a mesh has surely copied a fact by `date`.

@@ -32,7 +32,8 @@ impl World {
     /// These nodes, and each host that is no ordinary member: the stations and the realm's services.
     pub(crate) fn services_and(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let services = self.nodes.iter().filter(|it| it.invited.is_none());
-        services.map(|it| it.id).chain(nodes.to_vec()).collect()
+        let services = services.map(|it| it.id);
+        services.chain(self.stations_and(nodes)).collect()
     }
 
     /// Whether the clock of one of `hosts` was wrong, or had just been corrected, between `from`

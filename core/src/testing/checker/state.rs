@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-pub(super) use crate::journal::Run;
+use crate::journal::Run;
 use crate::journal::{Journal, ViewState};
 use crate::latest::Status;
 use crate::{Client, ClientConfig, SubscriptionId, SubscriptionStatus};
