@@ -7,8 +7,7 @@ use core::ops::Index;
 
 use super::{Moment, SKEW_MS};
 use crate::collections::btree::BTreeMap;
-use crate::journal::Fact;
-use crate::journal::{Label, Run, Seen};
+use crate::journal::{Fact, Label, Run, Seen};
 use crate::{NodeId, Notice, SequenceId, Ticket, WallMs};
 
 const DEFAULT_TTL_MS: u64 = 10 * 60 * 1000;

@@ -94,7 +94,7 @@ impl<'a> Walk<'a> {
             request,
             arrived: BTreeSet::new(),
             sequences: BTreeMap::new(),
-            unnamed: counts.fold(0, u64::saturating_add).max(pending),
+            unnamed: counts.fold(pending, u64::saturating_add),
             used: 0,
             counts: Counts::new(&checker.readers.lineage(reader)),
             used_drops: 0,
@@ -138,8 +138,11 @@ impl<'a> Walk<'a> {
         let withheld: BTreeSet<_> = unopened.chain(dropped).collect();
         // `Client::commit`: in `as_arrives`, the next run may repeat a fact that overtook another.
         let (facts, request) = (&self.checker.facts, self.request);
+        // A `lagged` may have replaced an `unopened`.
+        let is_unknown = self.counts.has_lost_notices && !request.is_reading;
         let may_repeat = |publisher, topic: &str| {
             request.mode == Mode::AsArrives
+                || is_unknown
                 || !request.is_reading && withheld.iter().any(|it| *it == (publisher, topic))
         };
         // "Facts that arrive twice": a position has only the facts that belong to a sequence.
@@ -190,6 +193,9 @@ impl<'a> Walk<'a> {
         if self.may_forget && matches!(notice, Notice::Lagged { .. }) {
             (self.sequences.values_mut()).for_each(|progress| progress.continued = None);
         }
+        if let Notice::Unopened { of, seq: 1, .. } = notice {
+            self.allow_for_silent_repeat(of);
+        }
         let Some(progress) = notice.numbering().map(|of| self.progress(of)) else {
             return;
         };
@@ -221,6 +227,14 @@ impl<'a> Walk<'a> {
         self.sequences.entry(number(of, 0)).or_default()
     }
 
+    /// "Facts that arrive twice": if the repeat of a forgotten sequence begins at number 1, no
+    /// `resynced` precedes it.
+    fn allow_for_silent_repeat(&mut self, of: &SequenceId) {
+        if self.may_forget && self.has_had_sequence(of) {
+            self.forget(of);
+        }
+    }
+
     fn has_had_sequence(&self, of: &SequenceId) -> bool {
         let facts = self.checker.facts.numbered(of, 1, u64::MAX);
         facts.iter().any(|it| self.arrived.contains(&it.id))
@@ -236,10 +250,8 @@ impl<'a> Walk<'a> {
         if !World::may_want(self.request, fact) {
             return self.report(1, at, fact, ", which it has not asked for");
         }
-        // "Facts that arrive twice": if the repeat of a forgotten sequence begins at number 1, no
-        // `resynced` precedes it.
-        if self.may_forget && fact.seq == 1 && self.has_had_sequence(&fact.of) {
-            self.forget(&fact.of);
+        if fact.seq == 1 {
+            self.allow_for_silent_repeat(&fact.of);
         }
         if !self.arrived.insert(id) {
             // "Facts that arrive twice": the subscriber has forgotten the sequence, or its clock is
