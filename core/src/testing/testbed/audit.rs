@@ -25,7 +25,7 @@ use self::streams::Streams;
 use self::timing::Timing;
 use super::driver_faults::Exposure;
 use super::wires::Socket;
-use crate::endpoint::driver_log::{Call, DriverLog, ItemId, ReaderCall};
+use crate::endpoint::driver_log::{Call, DriverLog, ItemId, LinkCall, ReaderCall};
 use crate::{Duration, Instant, Notice, Now, Ready, SubscriptionId, WallMs};
 
 /// Something that the bed sees itself.
@@ -189,15 +189,21 @@ impl Audit {
         match call {
             Call::Started { entropy, epoch } => return self.check_start(entropy, epoch),
             Call::Time(passed) => return run.timing.check_time(run.now, passed),
-            Call::Polled => run.timing.handle_poll(),
-            Call::Wait(deadline) => run.timing.handle_wait(deadline),
-            Call::Submitted => {}
+            Call::Polled => return run.timing.check_poll(now),
+            Call::Wait(deadline) => run.timing.handle_wait(now, deadline),
+            Call::Submitted => run.timing.handle_input(),
             Call::Closed => run.debts.forgive_output(),
-            Call::Link(station, call) => return run.streams.handle_link(station, call),
+            Call::Link(station, call) => {
+                if !matches!(call, LinkCall::Wrote(0)) {
+                    run.timing.handle_input();
+                }
+                return run.streams.handle_link(station, call);
+            }
             Call::Reader(reader, call) => return self.replay_reader_call(reader, call),
             Call::EpochRequested => run.debts.add(Debt::Epoch, now),
             Call::EpochAnswered(bound) => {
                 run.debts.remove(Debt::Epoch);
+                run.timing.handle_input();
                 self.epoch = self.epoch.max(bound);
                 run.expose(Exposure::StoredEpoch);
             }

@@ -22,7 +22,8 @@ impl Testbed {
     /// Your driver then uses the bed's sockets and the node's clocks, so cuts, delays and steps of
     /// the clock still apply. It keeps the node's steps and stored values itself. For
     /// [`check`](Self::check), it also calls [`take_journal`](Self::take_journal) and
-    /// [`consume`](Self::consume). To have the driver itself judged, call [`audit`](Self::audit) first.
+    /// [`consume`](Self::consume). To have the driver itself judged, call [`audit`](Self::audit)
+    /// first.
     ///
     /// A single driver sleeps in [`wait`](Self::wait), as the [module](super) shows. Several
     /// drivers take turns, and then sleep together in [`wait_any`](Self::wait_any):
@@ -206,9 +207,9 @@ impl Testbed {
     /// Makes [`check`](Self::check) judge this node's driver too. Call it once, before
     /// [`take_over`](Self::take_over). The [module](super) opens with an example.
     ///
-    /// While the [random faults](Self::start_faults) run, one in four of the node's reads and writes
-    /// is short, and a write may take nothing. `check` reports the first of these duties that the
-    /// driver breaks, even if nothing was lost:
+    /// While the [random faults](Self::start_faults) run, one in four of the node's reads and
+    /// writes is short, and a write may take nothing. `check` reports the first of these duties
+    /// that the driver breaks, even if nothing was lost:
     ///
     /// | Duty | Limit |
     /// |---|---|
@@ -218,12 +219,12 @@ impl Testbed {
     /// | Answer the `Store` of an epoch or a first position. Later positions may wait, to spare flash. | 60 s |
     /// | [`consume`](Self::consume) each item, and do so before its commit. | 60 s |
     /// | Take changes and requests until `None`. A view's changes may also be ignored altogether. | 10 s |
-    /// | Pass the present time, and wake by the deadline. | 1 s |
+    /// | Pass the present time, poll before each sleep, and wake by the deadline. | 1 s |
     /// | Start each run with new entropy, and with the epoch and the positions that were last called `stored`. | |
     ///
     /// A reader whose application stores the results of [`position`](Endpoint::position) may resume
-    /// from any of its own positions. The audit does not compare the bytes of a link that the driver
-    /// secures itself.
+    /// from any of its own positions. The audit does not compare the bytes of a link that the
+    /// driver secures itself.
     ///
     /// If the bed drives the node, this call only makes [`take_steps`](Self::take_steps) give one
     /// item at a time.

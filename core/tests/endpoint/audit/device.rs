@@ -37,6 +37,7 @@ pub(super) enum Habit {
     CallsStoredEarlyForPositions,
     CommitsBeforeProcessing,
     DropsNotices,
+    DropsNoticesAndNeverCommits,
     FeedsOldBytes,
     ForgetsClose,
     ForgetsDisconnected,
@@ -45,6 +46,7 @@ pub(super) enum Habit {
     ForgetsPosition,
     FreezesWallClock,
     IgnoresDeadline,
+    IgnoresRequests,
     KeepsOutputOfClosedLink,
     NeverAnswersEpochs,
     NeverAnswersPositions,
@@ -69,6 +71,8 @@ pub(super) struct Flash {
     positions: BTreeMap<&'static str, Vec<u8>>,
     /// The orders that the device has carried out.
     pub(super) orders: Vec<u32>,
+    /// The most reads that have brought bytes in one turn, during which no station runs.
+    pub(super) most_reads: usize,
 }
 
 /// Work that takes time, and that a power cut ends.
@@ -104,6 +108,7 @@ pub(super) struct Device {
     /// What a link had left to write when it was closed.
     leftover: Vec<u8>,
     last_turn: Now,
+    reads: usize,
     stores: usize,
 }
 
@@ -156,6 +161,7 @@ impl Device {
             last_read: Vec::new(),
             leftover: Vec::new(),
             last_turn: now,
+            reads: 0,
             stores: 0,
         }
     }
@@ -173,7 +179,7 @@ impl Device {
     ) {
         let is_first_reader = self.names.keys().next() == Some(&id);
         match self.habit {
-            DropsNotices if matches!(item, Item::Notice(_)) => {}
+            DropsNotices | DropsNoticesAndNeverCommits if matches!(item, Item::Notice(_)) => {}
             CommitsBeforeProcessing => {
                 self.node.commit(id).unwrap();
                 self.plan(bed, 2_000, Job::Process(id, item));
@@ -199,7 +205,9 @@ impl Device {
         let number = order.decode::<&str>().unwrap().parse();
         flash.orders.push(number.unwrap());
         match self.habit {
-            CommitsBeforeProcessing | StoresPositionBeforeProcessing => {}
+            CommitsBeforeProcessing
+            | DropsNoticesAndNeverCommits
+            | StoresPositionBeforeProcessing => {}
             StoresPositionWithData | StoresOnlyPositionsOfFacts => self.store_position(flash, id),
             _ => self.node.commit(id).unwrap(),
         }
@@ -215,7 +223,7 @@ impl Device {
             Ready::View(view) => {
                 while self.node.poll_change(view).is_some() && self.habit != TakesOneChange {}
             }
-            Ready::Service(service) => {
+            Ready::Service(service) if self.habit != IgnoresRequests => {
                 while let Some(request) = self.node.poll_request(service) {
                     _ = self.node.reply(now, request.id, Ok(b"fine"));
                     if self.habit == TakesOneRequest {
@@ -233,6 +241,7 @@ impl Device {
     /// Works until the node must sleep, and returns its deadline by the bed's clock.
     pub(super) fn turn(&mut self, bed: &mut Testbed, flash: &mut Flash) -> Instant {
         let before_sleep = std::mem::replace(&mut self.last_turn, bed.now(self.host));
+        flash.most_reads = flash.most_reads.max(std::mem::take(&mut self.reads));
         loop {
             let bed_time = bed.now(self.host).mono;
             let now = match self.habit {
@@ -365,6 +374,7 @@ impl Device {
             Some(bytes) => {
                 self.node.received(now, station, &bytes);
                 self.last_read = bytes;
+                self.reads += 1;
             }
             None if self.habit == ForgetsDisconnected => return false,
             None => self.node.disconnected(now, station),

@@ -33,19 +33,26 @@ fn assert_right(habits: &[Habit]) {
     }
 }
 
+/// A seed may lack the fault that a mistake needs. Most seeds must fail, and all in this way.
+#[track_caller]
+fn assert_fails(habit: Habit, texts: [&str; 2]) {
+    let errors = seeds().filter_map(|seed| Some((seed, Site::new(habit).play(seed).err()?)));
+    let mut failures = 0;
+    for (seed, error) in errors {
+        let is_expected = texts.iter().all(|it| error.to_string().contains(it));
+        assert!(is_expected, "{habit:?}, seed {seed}: {error}");
+        failures += 1;
+    }
+    println!("{habit:?} fails {failures} of {} seeds", seeds().end);
+    assert!(failures > seeds().end / 2, "{habit:?} passes");
+}
+
 #[track_caller]
 fn assert_breaks(duty: &str, mistakes: &[(Habit, &str)]) {
-    let mut misses = Vec::new();
+    let start = format!("the driver of device breaks its duty to {duty}: ");
     for (habit, detail) in mistakes {
-        for seed in seeds() {
-            let message = format!("{:?}", Site::new(*habit).play(seed));
-            let expected = format!("the driver of device breaks its duty to {duty}: ");
-            if !message.contains(&expected) || !message.contains(detail) {
-                misses.push(format!("{habit:?}, seed {seed}: {message}"));
-            }
-        }
+        assert_fails(*habit, [&start, detail]);
     }
-    assert!(misses.is_empty(), "{}", misses.join("\n"));
 }
 
 #[test]
@@ -82,10 +89,11 @@ fn a_plain_loop_passes_on_a_mesh_with_tls() {
 }
 
 #[test]
-fn power_cuts_need_no_audit() {
+fn a_node_without_an_audit_gets_power_cuts_but_no_short_reads() {
     for seed in seeds() {
         let site = Site::with(Setup::private("demo/acme"), Plain, |_, _| {});
-        assert_passes(site, Plain, seed);
+        let site = assert_passes(site, Plain, seed);
+        assert_eq!(site.flash.most_reads, 1);
     }
 }
 
@@ -94,6 +102,7 @@ fn a_position_that_is_stored_with_the_data_gives_each_order_exactly_once() {
     for seed in seeds() {
         let habit = StoresPositionWithData;
         let site = assert_passes(Site::new(habit), habit, seed);
+        assert!(site.flash.most_reads > 1, "no read was short");
         assert_eq!(site.flash.orders, Vec::from_iter(0..ROUNDS), "seed {seed}");
     }
 }
@@ -124,7 +133,10 @@ fn exactly_once_also_needs_the_first_position() {
 
 #[test]
 fn a_driver_must_write_each_offered_byte_once() {
-    let mistakes = [(TakesShortWriteAsWhole, "`wrote`")];
+    let mistakes = [
+        (TakesShortWriteAsWhole, "`wrote`"),
+        (KeepsOutputOfClosedLink, "closed link"),
+    ];
     assert_breaks("write each offered byte once", &mistakes);
 }
 
@@ -162,6 +174,18 @@ fn an_application_must_consume_each_item_before_its_commit() {
         (DropsNotices, "notices"),
     ];
     assert_breaks("consume each item before its commit", &mistakes);
+    assert_breaks(
+        "consume each item",
+        &[(DropsNoticesAndNeverCommits, "60 s")],
+    );
+}
+
+#[test]
+fn a_power_cut_reveals_a_position_that_covers_an_unprocessed_fact() {
+    assert_fails(
+        StoresPositionBeforeProcessing,
+        ["rule 6", "the driver or the application"],
+    );
 }
 
 #[test]
@@ -169,6 +193,7 @@ fn an_application_must_take_changes_and_requests_until_none() {
     let mistakes = [
         (TakesOneChange, "`poll_change`"),
         (TakesOneRequest, "`poll_request`"),
+        (IgnoresRequests, "`poll_request`"),
     ];
     assert_breaks("take changes and requests until `None`", &mistakes);
 }
@@ -178,9 +203,32 @@ fn a_driver_must_pass_the_present_time_and_wake_by_the_deadline() {
     let mistakes = [
         (PassesStaleTime, "`mono`"),
         (PassesMillisAsMicros, "`mono`"),
+        (FreezesWallClock, "`wall`"),
     ];
     assert_breaks("pass the present time", &mistakes);
-    assert_breaks("wake by the deadline", &[(IgnoresDeadline, "`Wait`")]);
+    let mistakes = [(IgnoresDeadline, "`Wait`"), (SleepsInLongTicks, "`Wait`")];
+    assert_breaks("wake by the deadline", &mistakes);
+}
+
+#[test]
+fn a_driver_must_poll_before_it_sleeps() {
+    assert_breaks(
+        "poll before it sleeps",
+        &[(SleepsWithoutPolling, "`received`")],
+    );
+}
+
+#[test]
+fn a_test_may_pause_a_driver_and_set_its_clock_back() {
+    let mut site = Site::new(Plain);
+    for order in 0..5 {
+        site.send_order(order);
+        site.run_for(MINUTE / 6);
+        site.bed.run_for(MINUTE / 6);
+        site.bed.step_clock(site.host, -8_000);
+    }
+    site.run_for(MINUTE);
+    site.bed.check().unwrap();
 }
 
 #[test]

@@ -91,6 +91,7 @@ pub(in super::super) enum Breach {
     EarlyCommit,
     /// It has the reader's filter.
     ForeignPosition(String),
+    NoPoll,
     /// It has the reader's filter.
     NoPosition(String),
     OldEntropy,
@@ -99,6 +100,7 @@ pub(in super::super) enum Breach {
     OldPosition(String),
     Overdue(Debt),
     Overslept,
+    SlowWall,
     WrongInput,
     WrongMono,
     WrongOutput,
@@ -116,7 +118,8 @@ impl Breach {
             Self::Overdue(Debt::Consume) => "consume each item",
             Self::EarlyCommit => "consume each item before its commit",
             Self::Overdue(Debt::Output(_)) => "take changes and requests until `None`",
-            Self::WrongMono => "pass the present time",
+            Self::SlowWall | Self::WrongMono => "pass the present time",
+            Self::NoPoll => "poll before it sleeps",
             Self::Overslept => "wake by the deadline",
             Self::OldEntropy => "start with new entropy",
             Self::OldEpoch => "start with the stored epoch",
@@ -139,6 +142,10 @@ impl fmt::Display for Breach {
                 write!(f, "a reader of {filter:?} ")?;
                 "resumes from another reader's position; store each under a name of its own"
             }
+            Self::NoPoll => {
+                "it has given the node work since the last `Wait`, for example with `received` or \
+                 `submit`; poll again after every other method"
+            }
             Self::NoPosition(filter) => {
                 write!(f, "a reader of {filter:?} ")?;
                 "starts without a position, although an earlier run has called `stored` for one; \
@@ -159,6 +166,9 @@ impl fmt::Display for Breach {
                 describe(*debt)
             }
             Self::Overslept => "it sleeps more than a second beyond the deadline of its `Wait`",
+            Self::SlowWall => {
+                "`wall` stands still or runs slowly; read it with `mono`, and count in milliseconds"
+            }
             Self::WrongInput => {
                 "`received` has got other bytes than the link's socket gave; pass each read once, \
                  and discard what is left of a closed socket"
