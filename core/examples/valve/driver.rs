@@ -1,3 +1,5 @@
+// The valve's loop, and its clock.
+
 use tidings::endpoint::{Endpoint, Step};
 use tidings::{Now, WallMs};
 
