@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use tidings::ConfigError;
 use tidings_tls::ConfigFault;
 
-use crate::EpochFileError;
+use crate::{EpochFileError, open_files};
 
 /// Why a node or a station did not start. Nothing was left running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,15 +47,27 @@ pub enum StartError {
     Tls(ConfigFault),
     /// The tokio runtime lacks timers or I/O. Build it with `enable_all`.
     IncompleteRuntime,
+    /// The process or the system has reached its limit on open files.
+    TooManyOpenFiles,
 }
 
 impl StartError {
+    /// For drivers: the error for a poll instance that could not be created.
+    #[doc(hidden)]
+    pub fn of_poll(error: &io::Error) -> Self {
+        match error.kind() {
+            _ if open_files::is_at_limit(error) => Self::TooManyOpenFiles,
+            kind => Self::Io { kind },
+        }
+    }
+
     /// The kind of the I/O error that has caused this one, if there is such a cause.
     pub fn io_kind(&self) -> Option<io::ErrorKind> {
         match self {
             Self::Bind { kind, .. } | Self::Io { kind } => Some(*kind),
             Self::EpochFile(error) => error.io_kind(),
             Self::PortInUse { .. } => Some(io::ErrorKind::AddrInUse),
+            Self::TooManyOpenFiles => open_files::error_kind(),
             _ => None,
         }
     }
@@ -98,6 +110,7 @@ impl fmt::Display for StartError {
             Self::IncompleteRuntime => {
                 f.write_str("the tokio runtime lacks timers or I/O: use `enable_all()`")
             }
+            Self::TooManyOpenFiles => write!(f, "too many open files; {}", open_files::NEXT_STEP),
         }
     }
 }

@@ -21,6 +21,8 @@ mod machine;
 mod net;
 #[doc(hidden)]
 pub mod node;
+#[doc(hidden)]
+pub mod open_files;
 mod random;
 mod report;
 #[doc(hidden)]

@@ -76,7 +76,7 @@ impl<M: Hosted> PollDriver<M> {
         let registry = registry.try_clone();
         Ok(Self {
             connections: Connections::new(machine, clock, first),
-            registry: registry.map_err(|error| StartError::Io { kind: error.kind() })?,
+            registry: registry.map_err(|error| StartError::of_poll(&error))?,
             reporter,
             peers: PeerTable::default(),
             targets: (0..=u16::MAX).map(StationRef).zip(targets).collect(),

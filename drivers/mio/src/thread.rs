@@ -152,7 +152,7 @@ impl<M: Hosted + Send + 'static> Shared<M> {
         resolver: ResolverThread,
         make: impl FnOnce(&Registry) -> Result<(PollDriver<M>, T), StartError>,
     ) -> Result<(Arc<Self>, T), StartError> {
-        let io = |error: std::io::Error| StartError::Io { kind: error.kind() };
+        let io = |error: std::io::Error| StartError::of_poll(&error);
         let poll = Poll::new().map_err(io)?;
         let waker = Waker::new(poll.registry(), WAKE).map_err(io)?;
         let (driver, extra) = make(poll.registry())?;

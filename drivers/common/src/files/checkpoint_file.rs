@@ -158,7 +158,7 @@ fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, Ch
         Ok(_) => {}
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => {
-            let why = format!("{error}. check the path and its permissions");
+            let why = crate::open_files::describe(&error, "check the path and its permissions");
             return Err(cannot_resume(path, &why, Some(error.kind())));
         }
     }

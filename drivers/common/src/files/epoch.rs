@@ -40,7 +40,7 @@ pub enum EpochFileError {
     Io(io::ErrorKind),
     /// The file does not exist.
     Missing,
-    /// The file cannot be replaced.
+    /// The file cannot be replaced, or too many files are open.
     Replace(StateFileError),
     /// The file was saved as UTF-16.
     Utf16,
@@ -135,7 +135,7 @@ impl EpochFile {
     /// Creates the file for a new key.
     ///
     /// # Errors
-    /// [`EpochFileError::Exists`] or [`EpochFileError::Io`].
+    /// The file exists already, or cannot be written.
     pub fn create(path: &Path) -> Result<(), EpochFileError> {
         let mut options = OpenOptions::new();
         let mut file =
@@ -145,6 +145,9 @@ impl EpochFile {
                 .open(path)
                 .map_err(|error| match error.kind() {
                     io::ErrorKind::AlreadyExists => EpochFileError::Exists,
+                    _ if crate::open_files::is_at_limit(&error) => {
+                        EpochFileError::Replace(error.into())
+                    }
                     kind => EpochFileError::Io(kind),
                 })?;
         file.write_all(b"0\n")
@@ -302,7 +305,7 @@ fn read(path: &Path) -> Result<u64, EpochFileError> {
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(MAX_BYTES).read_to_end(&mut bytes))
-        .map_err(|error| StateFileError::Io(error.kind()))?;
+        .map_err(StateFileError::from)?;
     parse_epoch(&bytes)
 }
 

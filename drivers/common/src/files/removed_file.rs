@@ -85,7 +85,10 @@ impl RemovedFile {
         let mut bytes = Vec::new();
         File::open(&self.path)
             .and_then(|file| file.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes))
-            .map_err(|error| DistributorError::Read(error.kind()))?;
+            .map_err(|error| match crate::open_files::is_at_limit(&error) {
+                true => DistributorError::Write(error.into()),
+                false => DistributorError::Read(error.kind()),
+            })?;
         within_limit(bytes)
     }
 }
@@ -142,7 +145,7 @@ pub enum DistributorError {
     Store(crate::files::FileError),
     /// The file exceeds 16 MiB.
     TooLarge,
-    /// The file cannot be locked or replaced.
+    /// The file cannot be locked or replaced, or too many files are open.
     Write(StateFileError),
 }
 

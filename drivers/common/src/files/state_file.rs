@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 
 use tidings::internal::Bulk;
 
+use crate::open_files;
+
 /// The longest chain of symbolic links that is followed, as on Linux.
 const MAX_LINKS: usize = 40;
 /// The pause between two attempts to take a lock.
@@ -30,6 +32,8 @@ pub enum StateFileError {
     Mounted,
     /// The path leads to a directory, a device, a pipe or a loop of symbolic links.
     NotAFile,
+    /// The process or the system has reached its limit on open files.
+    TooManyOpenFiles,
 }
 
 impl StateFileError {
@@ -37,6 +41,7 @@ impl StateFileError {
     pub fn io_kind(&self) -> Option<ErrorKind> {
         match self {
             Self::Io(kind) => Some(*kind),
+            Self::TooManyOpenFiles => open_files::error_kind(),
             _ => None,
         }
     }
@@ -56,6 +61,7 @@ impl fmt::Display for StateFileError {
                 "it is mounted by itself and cannot be replaced; mount its folder instead",
             ),
             Self::NotAFile => f.write_str("it is not a regular file; name another file"),
+            Self::TooManyOpenFiles => write!(f, "too many open files; {}", open_files::NEXT_STEP),
         }
     }
 }
@@ -66,6 +72,7 @@ impl From<io::Error> for StateFileError {
     fn from(error: io::Error) -> Self {
         match error.kind() {
             ErrorKind::ResourceBusy | ErrorKind::CrossesDevices => Self::Mounted,
+            _ if open_files::is_at_limit(&error) => Self::TooManyOpenFiles,
             kind => Self::Io(kind),
         }
     }

@@ -21,7 +21,10 @@ pub(crate) fn write_new(file: &Path, kind: &str, text: &str) -> Result<(), FileE
         std::io::ErrorKind::AlreadyExists => FileError::new(format!(
             "cannot write {kind} file {shown}: it exists, and a key is never overwritten. choose another name"
         )),
-        _ => FileError::new(format!("cannot write {kind} file {shown}: {error}. choose another place")),
+        _ => {
+            let why = crate::open_files::describe(&error, "choose another place");
+            FileError::new(format!("cannot write {kind} file {shown}: {why}"))
+        }
     }.caused_by(error.kind()))?;
     out.write_all(text.as_bytes())
         .and_then(|()| out.sync_all())

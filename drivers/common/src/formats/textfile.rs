@@ -87,6 +87,6 @@ fn invalid(message: String) -> io::Error {
 pub fn describe(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::InvalidData => error.to_string(),
-        _ => format!("{error}. check the path and its permissions"),
+        _ => crate::open_files::describe(error, "check the path and its permissions"),
     }
 }

@@ -1,12 +1,13 @@
-//! Creates TCP sockets with the same options for all drivers.
+//! Creates TCP sockets and writes to them, with the same options for all drivers.
 
-use std::io::{self, ErrorKind};
+use std::ffi::c_int;
+use std::io::{self, ErrorKind, IoSlice};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
-use socket2::{Domain, Socket, Type};
+use socket2::{Domain, SockRef, Socket, Type};
 
-use crate::{StartError, timeouts};
+use crate::{StartError, open_files, timeouts};
 
 /// The number of connections that the kernel queues until they are accepted.
 const BACKLOG: i32 = 1024;
@@ -14,6 +15,13 @@ const BACKLOG: i32 = 1024;
 const SEGMENT: u32 = 1340;
 /// With its headers, such a segment fits the 1,280 bytes that IPv6 demands of every path.
 const SHORT_SEGMENT: u32 = 1220;
+
+#[cfg(all(unix, not(target_vendor = "apple")))]
+const SEND_FLAGS: c_int = libc::MSG_NOSIGNAL;
+/// Windows has no `SIGPIPE`. On Apple's systems, socket2, mio and the standard library create each
+/// socket with `SO_NOSIGPIPE`, and an accepted socket inherits that from its listener.
+#[cfg(not(all(unix, not(target_vendor = "apple"))))]
+const SEND_FLAGS: c_int = 0;
 
 /// Creates an unconnected, non-blocking socket for the family of `address`. `buffers` is the
 /// kernel's buffer size per direction, in bytes.
@@ -81,17 +89,30 @@ fn is_in_progress(error: &io::Error) -> bool {
     return error.kind() == ErrorKind::WouldBlock;
 }
 
+/// Writes `slices` in one system call, and returns the number of bytes written.
+///
+/// Use this in place of a stream's `write_vectored`. On a broken connection, that method raises
+/// `SIGPIPE`, which kills a program that does not ignore it.
+///
+/// # Errors
+/// The operating system's errors.
+#[doc(hidden)]
+pub fn send<'a>(socket: impl Into<SockRef<'a>>, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+    socket.into().send_vectored_with_flags(slices, SEND_FLAGS)
+}
+
 /// Creates a non-blocking listener and returns it with its bound address. Accepted sockets inherit
 /// the buffer size.
 ///
 /// # Errors
-/// [`StartError::PortInUse`] or [`StartError::Bind`].
+/// [`StartError::PortInUse`], [`StartError::TooManyOpenFiles`] or [`StartError::Bind`].
 pub fn listen(
     address: SocketAddr,
     buffers: Option<u32>,
 ) -> Result<(TcpListener, SocketAddr), StartError> {
     bind(address, buffers).map_err(|error| match error.kind() {
         ErrorKind::AddrInUse => StartError::PortInUse { address },
+        _ if open_files::is_at_limit(&error) => StartError::TooManyOpenFiles,
         kind => StartError::Bind { address, kind },
     })
 }
@@ -110,8 +131,6 @@ fn bind(address: SocketAddr, buffers: Option<u32>) -> io::Result<(TcpListener, S
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
-    use socket2::SockRef;
-
     use super::*;
 
     #[test]

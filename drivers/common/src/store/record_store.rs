@@ -281,10 +281,10 @@ impl fmt::Display for RecordStoreError {
                 "{FILE_NAME} has format {format}, but this release reads {FORMAT}. use a newer release"
             ),
             Self::InUse => f.write_str("another station uses it. give each station its own folder"),
-            Self::Io(error) => write!(
-                f,
-                "{error}. check the path, its permissions and the free space"
-            ),
+            Self::Io(error) => {
+                let usual_step = "check the path, its permissions and the free space";
+                f.write_str(&crate::open_files::describe(error, usual_step))
+            }
         }
     }
 }

@@ -34,8 +34,9 @@ impl Untrusted {
             Ok(files) => files.flatten(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             Err(error) => {
+                let why = tidings_common::open_files::describe(&error, "check its permissions");
                 return Err(Failure::usage(format!(
-                    "cannot read {}: {error}. check its permissions",
+                    "cannot read {}: {why}",
                     marks.display()
                 )));
             }

@@ -5,6 +5,7 @@ use std::fs;
 use tidings_faults::pipeline::reserve_port;
 
 use super::{UP, mode, publish, realm, sub, up};
+use crate::common::wait_until;
 use crate::daily_use::monitoring::between;
 use crate::daily_use::site::{Process, Site};
 
@@ -129,4 +130,26 @@ fn listeners_apply_although_the_file_is_read_only() {
     let invitation = inviter.exits(0).logged("a full member").out();
     assert!(invitation.contains("tls://") && invitation.contains(&websocket));
     assert_eq!(lost_flags(service), "--listen, --websocket");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_start_without_free_descriptors_blames_their_limit() {
+    const ADVICE: &str = "raise the limit on open files";
+    let site = Site::new();
+    let line = UP.replace("PORT", &site.port().to_string());
+    // Each higher limit lets the start come one file further.
+    for limit in 4..=24 {
+        let mut run = site.start_script(&format!("ulimit -n {limit}; exec $T {line}"));
+        wait_until(|| {
+            let has_exited = run.running.0.try_wait().unwrap().is_some();
+            let has_ended = run.err().contains(ADVICE) || run.out().contains("is ready");
+            assert!(has_ended || !has_exited, "{limit}: {}", run.err());
+            has_ended
+        });
+        let log = run.err();
+        for wrong in ["ategorized", "permissions", "is writable"] {
+            assert!(!log.contains(wrong), "{limit}: {log}");
+        }
+    }
 }

@@ -5,6 +5,8 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::{fmt, io};
 
+use crate::open_files::describe;
+
 /// Why a backup or a check did not finish. The message names the cause and the next step.
 #[derive(Debug)]
 pub struct DataError(pub(super) String);
@@ -12,19 +14,21 @@ pub struct DataError(pub(super) String);
 impl DataError {
     pub(super) fn reading(path: &Path) -> impl Fn(io::Error) -> Self {
         move |error| {
-            let path = path.display();
-            Self(format!(
-                "cannot read {path}: {error}. check the path, and run this as its owner or as root"
-            ))
+            let why = describe(
+                &error,
+                "check the path, and run this as its owner or as root",
+            );
+            Self(format!("cannot read {}: {why}", path.display()))
         }
     }
 
     pub(super) fn writing(path: &Path) -> impl Fn(io::Error) -> Self {
         move |error| {
-            let path = path.display();
-            Self(format!(
-                "cannot write {path}: {error}. check its folder, the permissions and the free space"
-            ))
+            let why = describe(
+                &error,
+                "check its folder, the permissions and the free space",
+            );
+            Self(format!("cannot write {}: {why}", path.display()))
         }
     }
 

@@ -61,6 +61,11 @@ impl fmt::Display for LogStoreError {
                 f,
                 "another process uses {path}. stop it, or give each station its own folder"
             ),
+            Cause::TooManyOpenFiles => write!(
+                f,
+                "cannot open {path}: {}",
+                crate::StateFileError::TooManyOpenFiles
+            ),
             Cause::Full(cause) | Cause::Io(cause, _) => write!(
                 f,
                 "cannot open {path}: {cause}. check the path, its permissions, the disk and its \

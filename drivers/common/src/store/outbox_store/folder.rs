@@ -182,6 +182,7 @@ impl Folder {
         let io_kind = match cause {
             Cause::Full(_) => Some(io::ErrorKind::StorageFull),
             Cause::Io(_, kind) => *kind,
+            Cause::TooManyOpenFiles => crate::open_files::error_kind(),
             _ => None,
         };
         FileError::new(match cause {
@@ -196,6 +197,10 @@ impl Folder {
             Cause::InUse => {
                 format!("another process has kept {path} locked. check whether it is stopped")
             }
+            Cause::TooManyOpenFiles => format!(
+                "cannot use {path}: {}",
+                crate::StateFileError::TooManyOpenFiles
+            ),
             Cause::Full(why) | Cause::Io(why, _) => format!(
                 "cannot use {path}: {why}. check its permissions, the disk and its free space"
             ),

@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind};
 use errno::{Errno, errno, set_errno};
 use rusqlite::{Error, ErrorCode, ffi};
 
-use crate::StateFileError;
+use crate::{StateFileError, open_files};
 
 /// Why a store cannot be used.
 #[derive(Debug)]
@@ -22,6 +22,7 @@ pub(crate) enum Cause {
     InUse,
     /// The disk is full.
     Full(String),
+    TooManyOpenFiles,
     /// Any other failure. SQLite's own errors have no kind.
     #[cfg_attr(
         not(feature = "outbox"),
@@ -34,6 +35,7 @@ impl From<io::Error> for Cause {
     fn from(error: io::Error) -> Self {
         match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Self::Full(error.to_string()),
+            _ if open_files::is_at_limit(&error) => Self::TooManyOpenFiles,
             kind => Self::Io(error.to_string(), Some(kind)),
         }
     }
@@ -44,6 +46,7 @@ impl From<StateFileError> for Cause {
         match error {
             StateFileError::InUse => Self::InUse,
             StateFileError::Io(kind) => Self::Io(kind.to_string(), Some(kind)),
+            StateFileError::TooManyOpenFiles => Self::TooManyOpenFiles,
             _ => Self::Io("it is not a regular file".into(), None),
         }
     }
@@ -55,6 +58,11 @@ impl From<Error> for Cause {
             Self::InUse
         } else if error.sqlite_error_code() == Some(ErrorCode::DiskFull) {
             Self::Full(error.to_string())
+        } else if error.sqlite_error_code() == Some(ErrorCode::CannotOpen)
+            && open_files::is_at_limit(&io::Error::last_os_error())
+        {
+            // SQLite's error does not say why its last `open` has failed.
+            Self::TooManyOpenFiles
         } else if is_damage(&error) {
             Self::Damaged(error.to_string())
         } else {
