@@ -4,12 +4,12 @@
 //! their turn. The socket therefore remembers its readiness, which also saves the system calls that
 //! could only return `WouldBlock`.
 
-use std::io::{self, ErrorKind, IoSlice, Read, Write};
+use std::io::{self, ErrorKind, IoSlice, Read};
 use std::net::{Shutdown, SocketAddr};
 
 use mio::event::Event;
 use mio::net::TcpStream;
-use tidings_common::Socket;
+use tidings_common::{Socket, tcp};
 
 /// A socket that remembers edge-triggered readiness until a call returns `WouldBlock`.
 #[derive(Debug)]
@@ -44,8 +44,11 @@ impl Socket for EdgeTriggered {
     }
 
     fn try_write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        let stream = &mut self.stream;
-        edge(&mut self.writable, || stream.write_vectored(slices))
+        let stream = &self.stream;
+        // On Windows, mio reports the next edge only if it has seen a call that would block.
+        edge(&mut self.writable, || {
+            stream.try_io(|| tcp::send(stream, slices))
+        })
     }
 
     fn assume_writable(&mut self) {

@@ -8,5 +8,7 @@ pub mod creditless;
 mod extended_driver;
 pub mod idle;
 pub mod shortcuts;
+#[cfg(target_os = "linux")]
+pub mod sigpipe;
 
 pub use extended_driver::ExtendedDriver;

@@ -12,9 +12,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
-use socket2::SockRef;
 use tidings::Binding;
-use tidings_common::{Clock, Connecting, ConnectionPermit, Socket, Transport};
+use tidings_common::{Clock, Connecting, ConnectionPermit, Socket, Transport, tcp};
 use tidings_tls::{Session, TlsFault};
 use tokio::io::{AsyncWrite, Interest};
 use tokio::net::TcpStream;
@@ -157,10 +156,11 @@ impl Socket for Tcp {
     }
 
     fn try_write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        let send = || tcp::send(&self.socket, slices);
         if !self.assumed_writable {
-            return self.socket.try_write_vectored(slices);
+            return self.socket.try_io(Interest::WRITABLE, send);
         }
-        let written = SockRef::from(&self.socket).send_vectored(slices);
+        let written = send();
         self.assumed_writable = written.is_ok();
         written
     }

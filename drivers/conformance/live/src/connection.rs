@@ -6,7 +6,7 @@
 //! frame. A received frame that is invalid or unexpected fails the case.
 
 use std::collections::VecDeque;
-use std::io::{self, IoSlice, Read, Write};
+use std::io::{self, IoSlice, Read};
 use std::net::TcpStream;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
@@ -573,7 +573,7 @@ impl Socket for Stream {
     }
 
     fn try_write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        self.0.write_vectored(slices)
+        tidings_common::tcp::send(&self.0, slices)
     }
 
     fn shut(&mut self) -> io::Result<()> {

@@ -13,6 +13,8 @@ mod mixed;
 #[cfg(feature = "files")]
 mod open;
 mod records;
+#[cfg(target_os = "linux")]
+mod sigpipe;
 mod sockets;
 mod tls;
 

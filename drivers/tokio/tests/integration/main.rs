@@ -21,6 +21,8 @@ mod hub_holding;
 mod open;
 mod planted_bugs;
 mod publishing;
+#[cfg(target_os = "linux")]
+mod sigpipe;
 #[cfg(feature = "files")]
 mod slow_disk;
 mod sockets;
