@@ -42,13 +42,21 @@ const ID_WORDS: [&str; 9] = [
 ];
 const HASH_WORDS: [&str; 5] = ["checksum", "digest", "hash", "sha", "sha256"];
 const ID_TITLES: [&str; 3] = ["node id", "nodeid", "id"];
-const SEPARATORS: [char; 4] = ['\t', ';', ',', '|'];
+pub(super) const SEPARATORS: [char; 4] = ['\t', ';', ',', '|'];
 
 /// The number of a line that is wrong, and the reason.
 pub(super) type Mistake = (usize, String);
 
 /// The fields of one row, and the number of the line on which it begins.
 type Row = (usize, Vec<String>);
+
+/// The rows below a header.
+pub(super) struct Selection {
+    /// Each row as its name, a tab and its id, with the number of its line.
+    pub(super) lines: Vec<(String, usize)>,
+    /// The number of the column with the names, if no title has identified it.
+    pub(super) guessed_column: Option<usize>,
+}
 
 /// Whether a column of this line has a title for names, such as `Serial` or `device_name`.
 pub(super) fn has_name_title(line: &str) -> bool {
@@ -67,9 +75,9 @@ pub(super) fn is_label_title(line: &str) -> bool {
     line.contains(char::is_uppercase) && is_label(&plain(line), &LABEL_WORDS)
 }
 
-/// Reduces the rows below a header to lines of the form `NAME ID`, each with its number. `text`
-/// begins with the header, on line `first`. Returns `None` if the header has only one column.
-pub(super) fn select(text: &str, first: usize) -> Result<Option<Vec<(String, usize)>>, Mistake> {
+/// Reduces the rows below a header to their names and ids. `text` begins with the header, on line
+/// `first`. Returns `None` if the header has only one column.
+pub(super) fn select(text: &str, first: usize) -> Result<Option<Selection>, Mistake> {
     let header = text.lines().next().unwrap_or_default();
     let Some(separator) = SEPARATORS.into_iter().find(|it| header.contains(*it)) else {
         return Ok(None);
@@ -87,17 +95,28 @@ pub(super) fn select(text: &str, first: usize) -> Result<Option<Vec<(String, usi
         let has_surplus = (titles.len()..fields.len()).any(|column| !field(column).is_empty());
         let line = match field(name) {
             _ if field(0).starts_with('#') && fields.len() < titles.len() => "#".to_owned(),
-            _ if has_surplus => fields.join(" "),
+            _ if has_surplus && fields.iter().filter(|it| !it.trim().is_empty()).count() > 2 => {
+                let why = "it has more columns than the header. quote a value that has a separator";
+                return Err((*number, why.to_owned()));
+            }
+            _ if has_surplus => fields.join("\t"),
             // A row with other contents is shown as skipped.
             "" if id.is_none_or(|id| field(id).is_empty()) => {
                 let is_blank = fields.iter().all(|field| field.trim().is_empty());
                 String::from(if is_blank { "" } else { "#" })
             }
-            text => format!("{text} {}", id.map_or("", field)),
+            text => {
+                let text = text.replace(SEPARATORS, " ");
+                format!("{text}\t{}", id.map_or("", field))
+            }
         };
-        (line, *number)
+        Ok((line, *number))
     };
-    Ok(Some(rows.iter().map(line).collect()))
+    let is_titled = name_rank(&titles[name]).is_some() || has_labels(&titles[name]);
+    Ok(Some(Selection {
+        lines: rows.iter().map(line).collect::<Result<_, _>>()?,
+        guessed_column: (!is_titled).then_some(name + 1),
+    }))
 }
 
 /// A title in lower case, with one space between its words.
@@ -115,6 +134,10 @@ fn is_label(title: &str, words: &[&str]) -> bool {
     let title = title.replace(' ', "");
     let mut endings = words.iter().filter_map(|word| title.strip_prefix(word));
     endings.any(|ending| LABEL_ENDINGS.contains(&ending))
+}
+
+fn has_labels(title: &str) -> bool {
+    is_label(title, &LABEL_WORDS) || is_label(title, &KIND_WORDS)
 }
 
 /// How sure it is that a column has the members' names. Lower is surer.
@@ -137,10 +160,8 @@ fn name_column(titles: &[String], with_ids: &[usize]) -> Result<usize, &'static 
         let may_have_names =
             |it: &usize| !ID_TITLES.contains(&&*titles[*it]) && !with_ids.contains(it);
         let mut columns = (0..titles.len()).filter(may_have_names);
-        let has_labels = |it: &usize| {
-            is_label(&titles[*it], &LABEL_WORDS) || is_label(&titles[*it], &KIND_WORDS)
-        };
-        let first = columns.clone().find(has_labels).or_else(|| columns.next());
+        let labelled = columns.clone().find(|it| has_labels(&titles[*it]));
+        let first = labelled.or_else(|| columns.next());
         return first.ok_or("it has no column for names. call one Name");
     };
     let mut columns = (0..).zip(&ranks).filter(|(_, rank)| **rank == Some(*best));

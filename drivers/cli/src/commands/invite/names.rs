@@ -28,6 +28,8 @@ const MAX_BYTES: u64 = 256 << 20;
 const MAX_LINES: usize = 1_000_000;
 /// The most lines above a header.
 const MAX_TITLE_LINES: usize = 5;
+/// What [`decode`] leaves of a file in another encoding.
+const UNDECODED: [char; 2] = ['\0', char::REPLACEMENT_CHARACTER];
 /// Whether two names that differ only in case would usually share a folder on this system.
 const IGNORES_CASE: bool = cfg!(any(target_os = "macos", windows));
 
@@ -46,6 +48,8 @@ struct Table {
     members: Vec<Line>,
     /// The number of the line with the columns' titles.
     header: Option<usize>,
+    /// The number of the column with the names, if no title has identified it.
+    guessed_column: Option<usize>,
     /// The numbers of the lines above the header.
     titles: Vec<usize>,
     /// The numbers of the comments, and of the rows whose name is missing or an error such as
@@ -99,6 +103,11 @@ pub(super) fn read(file: &Path) -> Result<Vec<Line>, Failure> {
     if let Some(number) = table.header {
         log(format_args!("skipped line {number} as the header"));
     }
+    if let Some(column) = table.guessed_column {
+        log(format_args!(
+            "warning: took the names from column {column}, because no column is called Name"
+        ));
+    }
     if !table.nameless.is_empty() {
         log(format_args!(
             "skipped lines that begin with # or have no name: {}",
@@ -151,9 +160,10 @@ fn parse_table(text: &str) -> Result<Table, Mistake> {
     }
     let plain = text.split('\n').zip(1..);
     let plain = plain.take_while(|(_, number)| rows.is_none() || *number < header);
+    table.guessed_column = rows.as_ref().and_then(|rows| rows.guessed_column);
     let selected = rows
         .iter()
-        .flatten()
+        .flat_map(|rows| &rows.lines)
         .map(|(line, number)| (&**line, *number));
     for (line, number) in plain.chain(selected) {
         let mut cells = cells(line);
@@ -174,7 +184,8 @@ fn parse_table(text: &str) -> Result<Table, Mistake> {
             }
             _ => {}
         }
-        let (name, id) = parse_cells(&cells).map_err(|why| (number, why))?;
+        let (name, id) = parse_cells(&cells)
+            .map_err(|why| (number, explain_name(line).map_or(why, str::to_owned)))?;
         let composed = String::from_iter(name.nfc());
         let folder = if IGNORES_CASE {
             composed.to_lowercase()
@@ -238,10 +249,7 @@ fn find_header(text: &str) -> Option<usize> {
 
 fn parse_cells(cells: &[&str]) -> Result<(String, Option<NodeId>), String> {
     const FORM: &str = "write NAME or NAME ID, without spaces in the name";
-    if cells
-        .iter()
-        .any(|cell| cell.contains(['\0', char::REPLACEMENT_CHARACTER]))
-    {
+    if cells.iter().any(|cell| cell.contains(UNDECODED)) {
         return Err("it is neither UTF-8 nor UTF-16. save the list as CSV in UTF-8".into());
     }
     match cells {
@@ -253,6 +261,27 @@ fn parse_cells(cells: &[&str]) -> Result<(String, Option<NodeId>), String> {
             Ok((parse_name(name)?, Some(id)))
         }
         _ => Err(format!("it has more than two columns. {FORM}")),
+    }
+}
+
+/// The reason for a bad line whose name is missing or has several words. Its cells do not show
+/// that, because spaces separate them too.
+fn explain_name(line: &str) -> Option<&'static str> {
+    if line.contains(UNDECODED) {
+        return None;
+    }
+    let is_id = |cell: &str| parse::node(cell).is_ok();
+    let first_column = line.split(columns::SEPARATORS).next()?;
+    match cells(first_column)[..] {
+        [] if matches!(cells(line)[..], [only] if is_id(only)) => {
+            Some("it has an id, but no name. add one")
+        }
+        // In a line of only two words, the second may be a mistyped id.
+        [_, _] if first_column == line => None,
+        [first, second, ..] if !is_id(first) && !is_id(second) => {
+            Some("its name has a space or a separator. write - or _ in its place")
+        }
+        _ => None,
     }
 }
 
@@ -338,7 +367,8 @@ mod tests {
             ("ann\r\n\r\n../bob", "no path"),
             ("ann\n\n\"Bob Smith\"", "without spaces"),
             ("ann\n\n1.23E+11", "start with a letter"),
-            ("ann\n\n,%", "begins with an id"),
+            ("ann\n\n,%", "an id, but no name"),
+            ("ann\n\n%,bob", "begins with an id"),
             ("ann\n\nbob,%,hall", "two columns"),
             ("Name,ID\nann\nbob,1.23E+63", "no id of 64"),
             ("Name,ID\nann\nName,ID\nbob", "no id of 64"),

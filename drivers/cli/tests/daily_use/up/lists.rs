@@ -106,3 +106,30 @@ fn a_killed_run_is_completed_with_the_keys_that_it_wrote() {
     assert_eq!(last.exits(0).out(), "hi\n");
     assert!(!site.shell("ls -A").exits(0).out().contains(".tidings-"));
 }
+
+#[test]
+fn a_space_in_a_name_is_not_taken_for_a_column() {
+    let (site, _up) = realm(&[]);
+    let id = "ab".repeat(32);
+    for (list, why) in [
+        (format!("Name,ID\nBob Li,{id}"), "name has a space"),
+        (format!("Name;ID\n\"Li, Bob\";{id}"), "name has a space"),
+        (format!("ann\nBob Li,{id}"), "name has a space"),
+        (format!("ann\nBob Li {id}"), "name has a space"),
+        ("Room,Name\nHall,Bob Li".into(), "name has a space"),
+        (format!("Name,ID\n,{id}"), "an id, but no name"),
+        ("Name\nBob van Dam".into(), "name has a space"),
+        ("Name,A,B\nbob,1,2,3".into(), "more columns than the header"),
+    ] {
+        invite(&site, list).exits(2).logged("line 2 of").logged(why);
+    }
+}
+
+#[test]
+fn a_guessed_column_of_names_is_named() {
+    let (site, _up) = realm(&[]);
+    let guessed = invite(&site, "Room,ID\nhall,\n").exits(0);
+    guessed.logged("took the names from column 1");
+    let titled = invite(&site, "Room,Serial\nhall,ann\n").exits(0).err();
+    assert!(!titled.contains("took the names"), "{titled}");
+}
