@@ -11,3 +11,4 @@ pub(crate) mod outbox;
 pub(crate) mod runtime;
 pub(crate) mod sealing;
 pub(crate) mod station;
+pub(crate) mod unreachable;

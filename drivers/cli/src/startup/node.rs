@@ -1,19 +1,19 @@
 //! Starts the node of a subcommand from its flags, waits for its stations, and closes it at the end
 //! of the run.
 
-use std::net::SocketAddr;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use tidings::code::{DiagnosticCode, HandshakeRefusal};
-use tidings::{LinkError, LinkState};
+use tidings::LinkState;
+use tidings::code::DiagnosticCode;
 use tidings_common::NodeSettings;
 use tidings_common::files::NodeConfig;
 use tidings_common::internal::{Extras, first_link_while_advancing, plus_round_trips, target_with};
 use tidings_common::node::{Log, Subject};
-use tidings_tokio::{Node, NodeBuilder, TlsFault, WaitError};
+use tidings_tokio::{Node, NodeBuilder, WaitError};
 
 use super::failure::start_failure;
+use super::unreachable::{OutageLog, explain_silence, failure_cause};
 use crate::settings::node_args::NodeArgs;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
@@ -197,7 +197,10 @@ pub(crate) async fn reconnected(node: &Node, args: &NodeArgs) -> Result<(), Fail
         "no station is connected. waiting up to {} for one",
         format::duration(timeout)
     ));
-    wait_for_station(node, args, Some(timeout)).await?;
+    tokio::select! {
+        reached = wait_for_station(node, args, Some(timeout)) => reached?,
+        never = OutageLog::follow(node, args) => match never {},
+    }
     log(format_args!(
         "reconnected after {}",
         format::duration(start.elapsed())
@@ -233,80 +236,6 @@ pub(crate) async fn wait_for_station(
         Exit::NoStation,
         format!("cannot reach {}: {why}", addresses(&args.stations)),
     ))
-}
-
-/// Says what has not answered, and the next step.
-fn explain_silence(node: &Node, args: &NodeArgs, waited: Duration) -> String {
-    let waited = format::duration(waited);
-    let longer = args.wait.map_or(", or wait longer with --wait", |_| "");
-    if node.status().links.iter().any(|link| link.is_resolving) {
-        return format!(
-            "the lookup of its name got no answer within {waited}. check this host's name servers, or use its IP address{longer}"
-        );
-    }
-    let program = format::program();
-    format!("nothing answered within {waited}. start a station with {program} station{longer}")
-}
-
-/// The cause of a failed connection attempt and the next step, if the cause is known.
-fn failure_cause(node: &Node, args: &NodeArgs) -> Option<String> {
-    let links = node.status().links;
-    if node.tls_faults().of(TlsFault::TlsRequired) > 0 {
-        let endpoint = match &args.stations[..] {
-            [only] => host_and_port(only),
-            _ => "HOST:PORT",
-        };
-        return Some(format!(
-            "that station speaks TLS: use tls://NODEID@{endpoint}, with the node id that it prints when it starts"
-        ));
-    }
-    if links
-        .iter()
-        .any(|link| link.dial_failure == Some("unknown_host"))
-    {
-        let cause =
-            "its name does not resolve here. check it and the name servers, or use its IP address";
-        return Some(cause.to_owned());
-    }
-    let reason = links.iter().find_map(|link| {
-        let fault = link.dial_failure.and_then(TlsFault::from_text)?;
-        (fault != TlsFault::Io).then_some(fault)
-    });
-    let Some(reason) = reason else {
-        let error = links.iter().find_map(|link| link.last_error)?;
-        return Some(match error {
-            LinkError::OwnLink => {
-                "the station there has this node's own key. give each a key of its own".to_owned()
-            }
-            LinkError::RefusedByStation(HandshakeRefusal::Full | HandshakeRefusal::Draining) => {
-                format!("{error}. try another station, or later")
-            }
-            other => format!("{other}. check the address"),
-        });
-    };
-    let next = match reason {
-        TlsFault::Closed => "it may be full or at its limit for this address; see its log",
-        TlsFault::WrongStation => "compare the node id with the one it prints when it starts",
-        TlsFault::NotTls if args.stations.iter().all(|it| is_on_this_host(it)) => {
-            "use tcp:// for a station on this host that listens without TLS"
-        }
-        TlsFault::NotTls => {
-            "a captive portal or a proxy may have answered. sign in to this network, or check the address"
-        }
-        TlsFault::Refused => "see the station's log",
-        _ => "check the address",
-    };
-    Some(format!("{reason}. {next}"))
-}
-
-fn is_on_this_host(address: &str) -> bool {
-    let endpoint = host_and_port(address);
-    let socket = endpoint.parse::<SocketAddr>();
-    endpoint.starts_with("localhost:") || socket.is_ok_and(|it| it.ip().is_loopback())
-}
-
-fn host_and_port(address: &str) -> &str {
-    address.rsplit(['@', '/']).next().unwrap_or(address)
 }
 
 fn addresses(stations: &[String]) -> String {

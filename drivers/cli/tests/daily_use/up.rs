@@ -12,6 +12,7 @@ mod presence;
 mod secrets;
 mod slow_links;
 mod sources;
+mod spares;
 mod starts;
 mod terms;
 mod unattended;

@@ -1,5 +1,5 @@
 //! The hints that `tidings sub` prints to explain its state and the next step. It gives each hint
-//! only once in a run.
+//! only once in a run, or in an outage.
 
 use tidings::code::DropReason;
 use tidings::{NodeId, Notice, SubscriptionStatus};
@@ -7,6 +7,7 @@ use tidings_tokio::Node;
 
 use super::args::{Source, SubArgs};
 use crate::startup::node;
+use crate::startup::unreachable::OutageLog;
 use crate::terminal::stderr::log;
 
 #[derive(Default)]
@@ -18,6 +19,7 @@ pub(super) struct Advice {
     logged_clock: bool,
     /// The advice on clocks, once the node has begun to close.
     on_clocks: Option<String>,
+    outage: OutageLog,
 }
 
 impl Advice {
@@ -44,7 +46,12 @@ impl Advice {
         }
     }
 
-    pub(super) fn handle_status(&mut self, status: &SubscriptionStatus, args: &SubArgs) {
+    pub(super) fn handle_status(
+        &mut self,
+        status: &SubscriptionStatus,
+        node: &Node,
+        args: &SubArgs,
+    ) {
         if status.source_refused > 0 && first_time(&mut self.logged_source_refused) {
             log(
                 "refused: a fact whose publisher --from does not admit. tidings id KEYFILE prints the id to add, or to pass to tidings realm admit; the ledger counts such facts",
@@ -61,6 +68,10 @@ impl Advice {
                 status.carriers,
                 args.node.stations.len()
             ));
+        }
+        match status.carriers {
+            0 => self.outage.check(node, &args.node),
+            _ => self.outage = OutageLog::default(),
         }
     }
 }

@@ -437,7 +437,7 @@ impl<'a> Reader<'a> {
 
     fn log_status(&mut self) {
         if let Some(status) = self.subscription.status() {
-            self.advice.handle_status(&status, self.args);
+            self.advice.handle_status(&status, &self.node, self.args);
         }
     }
 }

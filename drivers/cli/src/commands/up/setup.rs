@@ -17,7 +17,6 @@ use tidings_common::{StateFile, StateFileError, StateFileLock, secrets};
 use tidings_tokio::RemovedFile;
 
 use super::folder::{Folder, Realm, unwritable, write};
-use super::untrusted::Untrusted;
 use super::{UpArgs, station_file};
 use crate::commands::distributor::derive_keys;
 use crate::commands::membership::{self, Issuer, Terms};
@@ -202,7 +201,9 @@ pub(super) fn endorse_services(folder: &Folder, realm: &Realm) -> Result<(), Fai
 
 /// Puts the station's address into the operator's file, unless it is there.
 ///
-/// On a backbone, that file also lists the other hosts, and may have this host's public name.
+/// It replaces the first address, which is that of the last run, and any other with the same key.
+/// The rest are other hosts, untrusted stations or spare keys, so they stay. On a backbone, the
+/// file may have this host's public name.
 pub(super) fn save_address(
     folder: &Folder,
     realm: &Realm,
@@ -217,15 +218,17 @@ pub(super) fn save_address(
     if stations.iter().any(is_current) {
         return Ok(());
     }
-    if !stations.is_empty() {
+    let others = stations.iter().skip(1);
+    if let Some(spare) = others.clone().find(|it| is_own(it) && has_port(it)) {
+        log(format_args!(
+            "the station now has the key of {spare}. check that this address leads here, and pass its host to invite --host"
+        ));
+    } else if !stations.is_empty() {
         log(format_args!(
             "warning: the station's address is now {address}. change stations in the node.toml of each earlier member"
         ));
     }
-    let others = match has_backbone {
-        true => Vec::from_iter(stations.into_iter().skip(1)),
-        false => Vec::from_iter(Untrusted::of(folder)?.into_iter().map(|it| it.address)),
-    };
+    let others = others.filter(|it| !is_own(it)).cloned();
     folder.write_operator(
         realm,
         &Vec::from_iter(once(address.to_owned()).chain(others)),
