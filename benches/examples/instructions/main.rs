@@ -16,21 +16,21 @@ const MAX_GROWTH: f64 = 1.25;
 
 /// A workload, the workloads to subtract from it, and the recorded count of the rest.
 const RECORDED: [(&str, &[&str], f64); 15] = [
-    ("new", &[], 375_109.0),
-    ("verified-elsewhere", &["decode-and-hash"], 7_800.0),
-    ("committed", &["verified-elsewhere"], 1_158.0),
-    ("copy", &["hash"], 1_538.0),
-    ("run", &[], 28_303.0),
-    ("copy-of-run", &[], 1_931.0),
-    ("sealed-run", &["run"], 8_794.0),
+    ("new", &[], 368_096.0),
+    ("verified-elsewhere", &["decode-and-hash"], 8_808.0),
+    ("committed", &["verified-elsewhere"], 1_349.0),
+    ("copy", &["hash"], 1_672.0),
+    ("run", &[], 20_238.0),
+    ("copy-of-run", &[], 2_101.0),
+    ("sealed-run", &["run"], 8_678.0),
     ("decode", &[], 1_509.0),
-    ("sign", &[], 263_961.0),
-    ("sign-in-driver", &[], 138_138.0),
-    ("seal", &[], 15_282.0),
-    ("unseal", &[], 7_917.0),
-    ("forged", &[], 371_029.0),
-    ("unlisted", &[], 21_524.0),
-    ("no-lookups", &[], 23_318.0),
+    ("sign", &[], 253_417.0),
+    ("sign-in-driver", &[], 137_470.0),
+    ("seal", &[], 13_112.0),
+    ("unseal", &[], 7_918.0),
+    ("forged", &[], 363_297.0),
+    ("unlisted", &[], 18_153.0),
+    ("no-lookups", &[], 20_502.0),
 ];
 
 /// A workload, the workloads to compare it with, and the greatest ratio to their sum.
