@@ -3,6 +3,7 @@
 
 // The page's example needs the test bed.
 #[cfg_attr(any(not(doctest), feature = "testbed"), doc = include_str!("manual/driver.md"))]
+#[expect(clippy::test_attr_in_doctest, reason = "the bed's tests run it")]
 pub mod driver {}
 
 #[doc = include_str!("manual/machines.md")]

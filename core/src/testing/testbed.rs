@@ -164,9 +164,10 @@
 //! 10. Readers and stations refuse strangers, and revoked members in time.
 //! 11. A procedure gets a request once, and a result that means "not run" is true.
 //!
-//! The bed does not check presence, tallies or which of two concurrent writes a view shows.
-//! Nor does it notice the loss of an anycast, or of a fact that a station publishes itself. A
-//! reader that starts without a position is a new one, and is not owed what an earlier one missed.
+//! The bed does not check presence, tallies or which of two concurrent writes a view shows. Nor
+//! does it notice the loss of an anycast, or of a fact that a station publishes itself. A reader
+//! that starts without a position is a new one, and is not owed what an earlier one missed, so only
+//! an [audit](Testbed::audit) finds a driver that forgets its positions.
 //!
 //! For the check, the bed keeps a few hundred bytes for each fact and reader, but no payloads.
 //!
