@@ -362,7 +362,8 @@ impl Log {
                 return None;
             }
             if let Err(error) = self.spare.restore() {
-                self.warn(rows, &format!("{error}. free some space, or keep less"));
+                let why = crate::open_files::describe(&error, "free some space, or keep less");
+                self.warn(rows, &why);
                 return None;
             }
         }

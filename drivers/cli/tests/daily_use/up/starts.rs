@@ -148,7 +148,7 @@ fn a_start_without_free_descriptors_blames_their_limit() {
             has_ended
         });
         let log = run.err();
-        for wrong in ["ategorized", "permissions", "is writable"] {
+        for wrong in ["ategorized", "permissions", "is writable", "some space"] {
             assert!(!log.contains(wrong), "{limit}: {log}");
         }
     }
