@@ -23,6 +23,7 @@ mod topic_window;
 pub use self::cause::{Cause, Unsendable};
 pub use self::requests::{Answer, Commit, Held, Load, Queue, QueueId, Request, Row, SetAside};
 pub use self::sender::Sender;
+pub(crate) use self::signatures::KEPT as KEPT_SIGNATURES;
 pub use self::signatures::Signature;
 use crate::{Client, Now, Publish, RealmId, Refusal};
 

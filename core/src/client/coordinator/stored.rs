@@ -12,7 +12,9 @@ use bytes::Bytes;
 use super::Client;
 use crate::client::publishing::Signing;
 use crate::client::types::{Numbered, Settled, StoredPublication};
+use crate::crypto::Profile;
 use crate::inbound::epoch_guess::FIRST_REAL_EPOCH;
+use crate::rules::sequences::SequenceNumber;
 use crate::{Now, Publish, Refusal, WallMs};
 
 impl Client {
@@ -30,6 +32,18 @@ impl Client {
         // A clock in 1970 would give an epoch that readers take for one of their own guesses.
         self.publishing.sequences.skip(after.max(FIRST_REAL_EPOCH));
         self.publishing.sequences.take_epoch(wall)
+    }
+
+    /// Whether the driver stores each epoch before the client uses it.
+    pub(crate) fn keeps_epochs(&self) -> bool {
+        let (epoch, seq) = (u64::MAX, 1);
+        let sequences = &self.publishing.sequences;
+        !sequences.is_kept(SequenceNumber { epoch, seq })
+    }
+
+    /// The profile of this node's signatures.
+    pub(crate) fn profile(&self) -> Profile {
+        self.config.signer.0.profile()
     }
 
     pub(crate) fn is_open(&self) -> bool {

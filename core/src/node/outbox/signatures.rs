@@ -17,11 +17,12 @@ use crate::{Duration, WallMs};
 
 /// The most signatures that a row keeps. Earlier ones matter only if the clock returns to their
 /// time, as it does after an error.
-pub(super) const KEPT: usize = 3;
+pub(crate) const KEPT: usize = 3;
 
 /// A row's signed publication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signature {
+    /// Empty if the store has kept only the dates.
     pub object: Bytes,
     pub published_at: WallMs,
     pub expires_at: WallMs,
@@ -55,7 +56,8 @@ pub(super) enum Choice {
 
 /// Chooses how to send a row now. A signature that can be resent moves to the end.
 pub(super) fn choose(earlier: &mut [Signature], wall: WallMs, ttl_ms: Option<u32>) -> Choice {
-    if let Some(at) = earlier.iter().position(|it| it.time_left(wall).is_some()) {
+    let can_resend = |it: &Signature| !it.object.is_empty() && it.time_left(wall).is_some();
+    if let Some(at) = earlier.iter().position(can_resend) {
         earlier[at..].rotate_left(1);
         return Choice::Resend;
     }
@@ -83,7 +85,7 @@ mod tests {
     const MINUTE: u64 = 60_000;
 
     fn signed_at(minute: u64) -> Signature {
-        Signature::new(Bytes::new(), WallMs::new(minute * MINUTE), None)
+        Signature::new("object".into(), WallMs::new(minute * MINUTE), None)
     }
 
     #[test]
@@ -110,6 +112,14 @@ mod tests {
         let choice = choose(&mut earlier, WallMs::new(102 * MINUTE), None);
         assert_eq!(choice, Choice::Resend);
         assert_eq!(earlier.last(), Some(&signed_at(100)));
+    }
+
+    #[test]
+    fn a_signature_without_its_object_makes_the_row_wait() {
+        let mut earlier = [signed_at(100)];
+        earlier[0].object.clear();
+        let choice = choose(&mut earlier, WallMs::new(102 * MINUTE), None);
+        assert_eq!(choice, Choice::Wait);
     }
 
     #[test]

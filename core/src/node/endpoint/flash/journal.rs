@@ -1,0 +1,59 @@
+//! Describes an outbox's work for the test bed's checker. Only the feature `testbed` compiles this.
+
+use super::format::{Record, SlotValue, Unreadable};
+use super::{Outbox, Work};
+use crate::journal::{Entry, Fact, OutboxEvent};
+use crate::wire::SKEW_MS;
+use crate::{NodeId, SequenceId};
+
+pub(super) fn opened(slots: &[Result<SlotValue, Unreadable>]) -> Entry {
+    let has_slots = slots.iter().any(|it| !matches!(it, Err(Unreadable::Empty)));
+    Entry::Outbox(OutboxEvent::Opened { has_slots })
+}
+
+impl Outbox {
+    /// The journal's entry for work that `poll` is about to return.
+    pub(super) fn entry_for(&self, node: NodeId, work: &Work<'_>) -> Option<Entry> {
+        Some(Entry::Outbox(match *work {
+            Work::Append(key, _) => {
+                OutboxEvent::Numbered(key, describe(node, self.intake.numbered()?.1))
+            }
+            Work::Lost(key, _) => OutboxEvent::GivenUp(key),
+            Work::Put(..) => {
+                let (_, value) = self.slots.next_write()?;
+                let (key, record) = self.window.find(value.record)?;
+                let (signature, mut fact) = (value.signatures.last()?, describe(node, record));
+                let life = signature.expires_at.since(signature.published_at);
+                fact.date = signature.published_at;
+                fact.ttl_ms = fact
+                    .ttl_ms
+                    .map(|_| life.unsigned_abs().saturating_sub(SKEW_MS));
+                OutboxEvent::Signed(key, fact)
+            }
+            Work::Remove(key) => self.window.event_of_removal(key)?,
+            Work::Stored(_, key) => OutboxEvent::Stored(key),
+            Work::Held(..) | Work::Next(_) | Work::Step(_) => return None,
+        }))
+    }
+
+    pub(super) fn idle_entry(&self) -> Entry {
+        let is_empty = self.is_empty();
+        Entry::Outbox(OutboxEvent::Idle { is_empty })
+    }
+}
+
+fn describe(publisher: NodeId, Record { realm, topic, row }: &Record) -> Fact {
+    Fact {
+        realm: *realm,
+        of: SequenceId {
+            publisher,
+            topic: topic.clone(),
+            epoch: row.epoch,
+        },
+        seq: row.seq,
+        date: row.stored_at,
+        ttl_ms: row.ttl_ms.map(u64::from),
+        is_anycast: false,
+        payload: Fact::digest(&row.payload),
+    }
+}

@@ -1,0 +1,111 @@
+//! `Why`, which tells an application why its outbox holds a fact or has lost one.
+
+use alloc::string::String;
+use core::fmt;
+
+use crate::Refusal;
+use crate::outbox::{Cause, Unsendable};
+
+/// Why a fact is [held](super::Work::Held) or [lost](super::Work::Lost). `Display` writes a text
+/// with the topic and the next step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Why {
+    pub(super) topic: Option<String>,
+    pub(super) reason: Reason,
+    pub(super) is_blocking: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reason {
+    BeyondMaxLen,
+    /// The sender tries again.
+    Delayed(Cause),
+    OtherNode,
+    OtherVersion,
+    SlotLost,
+    Unsendable(Unsendable),
+}
+
+impl Why {
+    /// The fact's topic, or `None` if this node cannot read its record.
+    pub fn topic(&self) -> Option<&str> {
+        self.topic.as_deref()
+    }
+
+    /// A short code. Later releases may add others.
+    ///
+    /// | Code | The fact |
+    /// |---|---|
+    /// | `ttl_passed`, `damaged` | is lost |
+    /// | `other_node`, `other_version`, `max_len` | was stored with another key, a later format or a greater `max_len`, and waits for firmware that has it |
+    /// | `too_large`, `too_slow` | is too long for the station or the link, so later facts go ahead, and the next run tries it again |
+    /// | `expiring`, `slot_lost` | waits until an earlier signature has expired |
+    /// | `no_subscriber`, `unanswered`, `cut` | was sent, and is tried again |
+    /// | `no_group`, `wrong_clock`, `cannot_sign` | cannot be sealed or signed, and is tried again |
+    /// | The code of a refusal by a station or a distributor, such as `not_permitted` | is tried again |
+    pub fn reason(&self) -> &'static str {
+        match self.reason {
+            Reason::BeyondMaxLen => "max_len",
+            Reason::Delayed(cause) => code_of(cause),
+            Reason::OtherNode => "other_node",
+            Reason::OtherVersion => "other_version",
+            Reason::SlotLost => "slot_lost",
+            Reason::Unsendable(Unsendable::Damaged) => "damaged",
+            Reason::Unsendable(Unsendable::Expired) => "ttl_passed",
+            Reason::Unsendable(Unsendable::TooLarge) => "too_large",
+            Reason::Unsendable(Unsendable::TooSlow) => "too_slow",
+        }
+    }
+
+    /// Whether held facts fill all slots, so that no other topic is sent either. When that begins,
+    /// the oldest held fact is reported again.
+    pub fn is_blocking(&self) -> bool {
+        self.is_blocking
+    }
+}
+
+fn code_of(cause: Cause) -> &'static str {
+    match cause {
+        Cause::Cut => "cut",
+        Cause::Expiring => "expiring",
+        Cause::Local(Refusal::Group { reason, .. }) => reason.text(),
+        Cause::Local(Refusal::UnsetClock | Refusal::WrongClock) => "wrong_clock",
+        Cause::KeysPending | Cause::Local(_) => "cannot_sign",
+        Cause::NoGroup => "no_group",
+        Cause::NoSubscriber => "no_subscriber",
+        Cause::Refused(reason) => reason.text(),
+        Cause::TooSlow => "too_slow",
+        Cause::Unanswered => "unanswered",
+    }
+}
+
+impl fmt::Display for Why {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(topic) = &self.topic {
+            write!(f, "{topic:?}: ")?;
+        }
+        match self.reason {
+            Reason::BeyondMaxLen => {
+                f.write_str("a stored fact exceeds max_len; raise that again, or discard the fact")
+            }
+            Reason::Delayed(cause) => cause.fmt(f),
+            Reason::OtherNode => {
+                f.write_str("another key has stored this fact; restore that key, or discard it")
+            }
+            Reason::OtherVersion => {
+                f.write_str("later firmware has stored this fact; update again, or discard it")
+            }
+            Reason::SlotLost => f.write_str(
+                "a slot is damaged or missing, so its signature must expire; wait 15 minutes",
+            ),
+            Reason::Unsendable(Unsendable::Damaged) => {
+                f.write_str("the record of a fact is damaged; check the flash")
+            }
+            Reason::Unsendable(reason) => reason.fmt(f),
+        }?;
+        if self.is_blocking {
+            f.write_str(". held facts fill all slots, so the other topics wait too")?;
+        }
+        Ok(())
+    }
+}
