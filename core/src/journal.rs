@@ -11,6 +11,8 @@ mod entries;
 #[cfg(feature = "testbed")]
 mod items;
 #[cfg(feature = "testbed")]
+mod outbox;
+#[cfg(feature = "testbed")]
 mod service;
 #[cfg(feature = "testbed")]
 mod submissions;
@@ -21,6 +23,8 @@ mod views;
 pub use self::entries::{Entry, Journal, Run};
 #[cfg(feature = "testbed")]
 pub use self::items::{Fact, Seen};
+#[cfg(feature = "testbed")]
+pub use self::outbox::OutboxEvent;
 #[cfg(feature = "testbed")]
 pub use self::{
     calls::CallEntry,

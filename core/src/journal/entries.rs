@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use core::fmt::Display;
 
 use super::items::{Fact, Seen};
+use super::outbox::OutboxEvent;
 use super::{CallEntry, ServiceEntry, SubmissionEntry, Submitted, ViewState};
 use crate::latest::{Change, ViewId};
 use crate::{
@@ -56,6 +57,8 @@ pub enum Entry {
     Dropped,
     /// A subscription has ended. Its queue may still have items.
     Ended(SubscriptionId),
+    /// An event at the node's outbox in flash.
+    Outbox(OutboxEvent),
     /// The client's next publication has a payload of this many bytes.
     Payload(usize),
     /// The client has encoded the position of the last commit.

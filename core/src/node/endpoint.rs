@@ -60,6 +60,7 @@ pub(crate) mod driver_log;
 pub(crate) mod epoch_blocks;
 mod epochs;
 mod error;
+pub mod flash;
 #[cfg(feature = "testbed")]
 mod journal;
 mod links;

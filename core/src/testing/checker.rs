@@ -9,6 +9,7 @@
 //! |---|---|---|
 //! | 1 to 5: sent and wanted, once, in order, holes, time to live | `streams` | no |
 //! | 6: each fact that is owed arrives, or a notice covers it | `losses`, `samples` | yes |
+//! | 6, for the facts that an outbox has stored | `outboxes` | no |
 //! | 7: views | `views` | yes |
 //! | 8: each notice of loss has a cause | `notices`, `limits` | yes |
 //! | 9: submissions | `submissions` | yes |
@@ -25,6 +26,7 @@ mod forgery;
 mod limits;
 mod losses;
 mod notices;
+mod outboxes;
 mod readers;
 mod refusals;
 mod samples;
@@ -42,6 +44,7 @@ use core::fmt;
 use self::calls::Calls;
 use self::facts::Facts;
 pub use self::forgery::Forgery;
+use self::outboxes::Outboxes;
 use self::readers::Readers;
 use self::refusals::Refusals;
 pub use self::state::{State, keep_journal, take_journal};
@@ -49,8 +52,8 @@ use self::submissions::Submissions;
 use self::views::Views;
 pub use self::world::{Fault, FaultId, World};
 pub use crate::journal::{
-    CallEntry, Entry, Fact, Journal, Label, Run, Seen, ServiceEntry, SubmissionEntry, Submitted,
-    ViewState,
+    CallEntry, Entry, Fact, Journal, Label, OutboxEvent, Run, Seen, ServiceEntry, SubmissionEntry,
+    Submitted, ViewState,
 };
 use crate::wire::DEFAULT_MAX_FRAME;
 use crate::{Client, ClientLimits, NodeId, Now, RealmId, SubscriptionId, WallMs};
@@ -68,6 +71,7 @@ pub struct Checker {
     /// The stations, members and faults.
     pub world: World,
     facts: Facts,
+    outboxes: Outboxes,
     readers: Readers,
     views: Views,
     submissions: Submissions,
@@ -158,6 +162,7 @@ impl Checker {
         Self {
             world,
             facts: Facts::default(),
+            outboxes: Outboxes::default(),
             readers: Readers::default(),
             views: Views::default(),
             submissions: Submissions::default(),
@@ -262,6 +267,10 @@ impl Checker {
             Entry::Returned(id, item) => {
                 readers.update(run, id, |it| it.add_returned(at, facts.intern(item)));
             }
+            Entry::Outbox(event) => {
+                let node = self.runs[run.0].node;
+                self.outboxes.read(facts, (run, node), at, event);
+            }
             Entry::Committed(id) => readers.update(run, id, |it| it.commit()),
             Entry::Position(id, bytes) => readers.update(run, id, |it| it.add_position(bytes)),
             Entry::Ended(id) => readers.update(run, id, |it| it.has_ended = true),
@@ -338,7 +347,11 @@ impl Checker {
 
     /// Looks at the client of a run, whose journal must have been read.
     pub fn inspect(&self, run: Run, client: &Client) -> State {
-        State::of(run, client, self.readers.open_ids(run))
+        let mut state = State::of(run, client, self.readers.open_ids(run));
+        if client.is_open() {
+            state.unsettled = state.unsettled.or_else(|| self.outboxes.unsettled(run));
+        }
+        state
     }
 }
 
@@ -355,6 +368,7 @@ impl Checker {
         let mut found = streams::check(self);
         found.extend(losses::check_past(self, date));
         found.extend(notices::check(self));
+        found.extend(outboxes::check(self));
         found.extend(views::check_changes(self));
         found.extend(submissions::check(self));
         found.extend(refusals::check(self));

@@ -75,6 +75,20 @@ pub(super) struct Known {
     pub(super) accepted: Option<Moment>,
     /// Whether it is unsealed, although its group may require sealing.
     pub(super) is_unsealed: bool,
+    /// Whether an outbox has it, which may sign it again. `fact` has the latest dates.
+    is_stored: bool,
+}
+
+impl Known {
+    /// Whether `fact` is a copy of this one, or a twin from its outbox.
+    pub(super) fn is(&self, fact: &Fact) -> bool {
+        let own = &self.fact;
+        let is_twin = || {
+            (own.realm, &own.of, own.seq, own.payload)
+                == (fact.realm, &fact.of, fact.seq, fact.payload)
+        };
+        own == fact || self.is_stored && is_twin()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -91,7 +105,7 @@ impl Facts {
     /// Returns the same id for each copy of a fact.
     pub(super) fn add(&mut self, fact: Fact) -> FactId {
         let ids = self.by_number.entry(fact.number()).or_default();
-        if let Some(id) = ids.iter().find(|id| self.all[id.0].fact == fact) {
+        if let Some(id) = ids.iter().find(|id| self.all[id.0].is(&fact)) {
             return *id;
         }
         let id = FactId(self.all.len());
@@ -102,6 +116,7 @@ impl Facts {
             published: None,
             accepted: None,
             is_unsealed: false,
+            is_stored: false,
         });
         id
     }
@@ -120,6 +135,15 @@ impl Facts {
         let id = self.add(fact);
         self.all[id.0].published.get_or_insert(at);
         self.unsettled.extend(ticket.map(|ticket| (ticket, id)));
+    }
+
+    /// Records that an outbox has numbered a fact, or signed it with these dates.
+    pub(super) fn publish_stored(&mut self, at: Moment, fact: Fact) -> FactId {
+        let id = self.add(fact.clone());
+        let known = &mut self.all[id.0];
+        known.published.get_or_insert(at);
+        (known.fact, known.is_stored) = (fact, true);
+        id
     }
 
     pub(super) fn settle(&mut self, at: Moment, ticket: (Run, Ticket), is_accepted: bool) {

@@ -161,7 +161,7 @@ impl<'a> Judge<'a> {
 
     /// Rule 1.
     fn check_origin(&self, fact: &Fact) -> Option<Violation> {
-        let is_sent = (self.writes(&fact.of.topic).iter()).any(|it| it.fact == *fact)
+        let is_sent = (self.writes(&fact.of.topic).iter()).any(|it| it.is(fact))
             || self.checker.world.is_station(fact.of.publisher);
         (!is_sent || !World::may_want(self.request, fact)).then(|| {
             let value = self.checker.describe(fact);
@@ -171,7 +171,7 @@ impl<'a> Judge<'a> {
     }
 
     fn check_value(&self, value: &Fact, writes: &[&Known]) -> Option<Violation> {
-        let shown = writes.iter().find(|it| it.fact == *value)?;
+        let shown = writes.iter().find(|it| it.is(value))?;
         let name = self.checker.describe(value);
         if value.is_null() || value.has_outlived_ttl(self.clock.saturating_sub(SKEW_MS)) {
             let text = format!("still has {name}, which is null or has expired");

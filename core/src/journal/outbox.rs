@@ -1,0 +1,29 @@
+//! What an outbox in flash writes to its node's journal.
+
+use super::items::Fact;
+
+/// One event at an outbox. A number is the key of a record.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum OutboxEvent {
+    /// A station has accepted the fact, and the outbox asks to remove it.
+    Accepted(u128),
+    /// The application has heard that the fact is lost, or has discarded it.
+    GivenUp(u128),
+    /// The outbox asks to store a fact. Its date is that of its submission.
+    Numbered(u128, Fact),
+    /// The driver has opened the outbox.
+    Opened {
+        /// Whether it has passed any slot with a value.
+        has_slots: bool,
+    },
+    /// The outbox asks to store a signature of a fact, after which it may send that.
+    Signed(u128, Fact),
+    /// The outbox has nothing to do for now.
+    Idle {
+        /// Whether it says that no fact is left.
+        is_empty: bool,
+    },
+    /// The application has heard that the fact survives a power cut.
+    Stored(u128),
+}
