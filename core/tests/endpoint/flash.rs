@@ -1,0 +1,11 @@
+//! The outbox for flash, on the bed. `random/outbox.rs` has its random runs.
+
+mod calls;
+mod chip;
+mod controls;
+mod fixture;
+pub(crate) mod memory;
+mod outages;
+pub(crate) mod site;
+mod updates;
+mod wear;
