@@ -1,5 +1,8 @@
 //! Tests of `Endpoint` on the test bed, and of the bed itself.
 
+// For the store of the example `logger`, which needs no `std`.
+extern crate alloc;
+
 mod application;
 mod audit;
 mod bed;
@@ -9,6 +12,7 @@ mod clocks;
 mod clones;
 mod driver;
 mod driving;
+mod flash;
 mod idle;
 mod mobile;
 mod own_loop;

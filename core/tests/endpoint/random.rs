@@ -8,6 +8,7 @@ mod application;
 mod basic;
 mod dice;
 mod limits;
+mod outbox;
 mod plan;
 mod run;
 mod wide;
