@@ -235,6 +235,12 @@ impl<'a> Account<'a> {
             return None;
         }
         self.due(restored)?;
+        // An earlier restore may have lost the older facts already.
+        let earlier = world
+            .restores()
+            .map(|(_, at)| at)
+            .filter(|at| *at < restored);
+        let backup = earlier.fold(backup, WallMs::max);
         let (at, lost) = self.reader.returned.iter().find_map(|(at, item)| {
             let known = &checker.facts[item.fact()?];
             let is_lost = backup < known.published?.date && at.date < restored;

@@ -282,6 +282,9 @@ fn a_reader_that_had_read_beyond_a_backup_gets_a_gap() {
         record.fault(Fault::Restore(backup));
         if has_gap {
             record.notify(gap(&fact, GapReason::Expired));
+            // The same backup again loses nothing more.
+            record.wait(1);
+            record.fault(Fault::Restore(backup));
         }
         record.rules()
     };
