@@ -15,7 +15,7 @@ mod wide;
 
 use std::ops::Range;
 
-use self::plan::Plan;
+use self::plan::{Commits, Plan, Realm, Role, Step, TOPICS, Who};
 use self::run::{Failure, run};
 
 const DEFAULT_SEEDS: Range<u64> = 0..10;
@@ -51,6 +51,29 @@ fn facts_that_wait_for_their_key_neither_outlive_their_ttl_nor_get_lost() {
 #[test]
 fn a_fact_that_a_wrong_clock_has_dropped_arrives_late_after_the_correction() {
     all_pass(basic::draw, [2329]);
+}
+
+/// Few seeds let a restored log grow beyond a reader's position before that reader returns.
+#[test]
+fn a_reader_beyond_a_backup_gets_a_gap_although_the_log_has_grown_again() {
+    let reader = Role {
+        reads: Some(TOPICS[0]),
+        commits: Commits::EachFact,
+        ..Role::default()
+    };
+    let mut plan = Plan::new(Realm::Open(Some(3_600)), 1, vec![reader, Role::default()]);
+    plan.steps = vec![
+        Step::BackUp(0),
+        Step::Wait(1),
+        Step::Burst(1, 2, &[TOPICS[0]]),
+        Step::Wait(1),
+        Step::Cut(Who::Node(0)),
+        Step::Restore(0),
+        Step::Burst(1, 3, &[TOPICS[0]]),
+        Step::Wait(12),
+    ];
+    let failures = run(&plan);
+    assert!(failures.is_empty(), "{failures:?}");
 }
 
 fn all_pass(draw: fn(u64) -> Plan, seeds: impl IntoIterator<Item = u64>) {
