@@ -177,6 +177,9 @@ impl<'a> Judge<'a> {
             let text = format!("still has {name}, which is null or has expired");
             return Some(self.violation(7, value.date, Some(value), &text));
         }
+        if self.has_reported_limit() {
+            return None;
+        }
         let newer = writes.iter().find(|it| self.replaces(it, shown))?;
         let text = format!(
             "has {name} in place of {}",
@@ -229,15 +232,26 @@ impl<'a> Judge<'a> {
         })
     }
 
-    /// A view reports a loss if it cannot decrypt a value, or if its values exceed a limit.
+    /// A view reports a loss if it cannot decrypt a value, or if it reaches a limit.
     fn has_reported(&self, topic: &str) -> bool {
-        self.losses.iter().any(|notice| match notice {
-            Notice::Unopened { of, .. } => of.topic == topic,
-            Notice::Dropped { reason, .. } => {
-                matches!(reason, DropReason::BytesFull | DropReason::LanesFull)
-            }
-            _ => false,
-        })
+        let names_topic =
+            |it: &&Notice| matches!(it, Notice::Unopened { of, .. } if of.topic == topic);
+        self.has_reported_limit() || self.losses.iter().any(names_topic)
+    }
+
+    /// "Current values": after a loss at a limit, a topic can have an older value or none.
+    fn has_reported_limit(&self) -> bool {
+        use DropReason::{BytesFull, LanesFull};
+        let is_limit = |it: &&Notice| {
+            matches!(
+                it,
+                Notice::Dropped {
+                    reason: BytesFull | LanesFull,
+                    ..
+                }
+            )
+        };
+        self.losses.iter().any(is_limit)
     }
 
     /// Whether a topic may have no value if this is its last write. The write is null, has outlived

@@ -1,7 +1,8 @@
+use tidings::code::DropReason;
 use tidings::internal::checker::{Entry, Fact, ViewState};
 use tidings::latest::{Change, ViewId};
 use tidings::testbed::Testbed;
-use tidings::{Delivery, Sources, Subscribe};
+use tidings::{Delivery, Notice, Sources, Subscribe};
 
 use super::{Scene, TOPIC, assert_says, date, fact, realm};
 
@@ -64,6 +65,27 @@ fn a_value_goes_five_minutes_after_its_time_to_live() {
     };
     assert_eq!(verdict(311), "");
     assert_says(&verdict(312), "still has the expired number 1");
+}
+
+#[test]
+fn only_a_loss_at_a_limit_explains_an_old_value() {
+    let verdict = |reason| {
+        let (mut site, view, _) = with_view();
+        site.checker.publish(date(0), fact(1, 0), true);
+        site.checker.publish(date(100), fact(2, 100), true);
+        let mut state = state(view, 200, Some(fact(1, 0)));
+        state.losses.push(Notice::Dropped {
+            reason,
+            count: 1,
+            publishers: 1,
+            from: date(100),
+            to: date(100),
+        });
+        site.write(site.desk, 200, [Entry::ViewUpdated(state)]);
+        site.verdict(7)
+    };
+    assert_eq!(verdict(DropReason::LanesFull), "");
+    assert_says(&verdict(DropReason::OutOfDate), "in place of number 2");
 }
 
 #[test]
