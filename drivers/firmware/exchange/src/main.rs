@@ -5,13 +5,15 @@
 //! second of three rounds. `drivers/firmware/run` starts this program.
 //!
 //! With `--tls` in place of the C example, the station listens on `tls://`, and no C node takes
-//! part. With `--member`, it runs the test in `member.rs` instead.
+//! part. With `--member` or `--logger`, it runs the test in the file of that name instead.
 
 mod bridge;
 mod device;
 mod ledger;
+mod logger;
 mod member;
 mod process;
+mod realm;
 
 use std::process::Command;
 use std::time::Duration;
@@ -58,10 +60,13 @@ const SEALED: &str = "plant/sealed/orders";
 
 fn main() -> Result {
     let [_, tidings, c_example, image] = &Vec::from_iter(std::env::args())[..] else {
-        return Err("usage: tidings-exchange TIDINGS (C_EXAMPLE | --tls | --member) IMAGE".into());
+        let modes = "C_EXAMPLE | --tls | --member | --logger";
+        return Err(format!("usage: tidings-exchange TIDINGS ({modes}) IMAGE").into());
     };
     if c_example == "--member" {
         return member::run(tidings, image);
+    } else if c_example == "--logger" {
+        return logger::run(tidings, image);
     }
     let is_tls = c_example == "--tls";
     let plan = if is_tls { TLS } else { PLAIN };

@@ -7,123 +7,61 @@
 //! device's saved read position holds.
 
 use std::fs;
-use std::net::TcpListener;
-use std::process::Command;
 use std::time::Instant;
 
 use serde_json::Value;
-use tempfile::TempDir;
-use tidings::NodeId;
-use tidings::crypto::SecretKey;
-use tidings_json::Invitation;
 
-use crate::device::{boot, check_memory};
+use crate::device::boot;
 use crate::process::Process;
+use crate::realm::{Realm, provision, stop};
 use crate::{Result, TIMEOUT};
 
-const STACK_BUDGET: usize = 96 * 1024;
-const DEVICE_SEED: [u8; 32] = [1; 32];
-
 pub(crate) fn run(tidings: &str, image: &str) -> Result {
-    let mut realm = Realm::new(tidings)?;
+    let (mut realm, mut desk) = (Realm::new(tidings)?, Desk::default());
     realm.restart(6)?;
     realm.command("invite realm desk", &[])?;
     let files = provision(&realm)?;
     for days_ago in [3, 0] {
-        realm.order(20)?;
+        desk.order(&realm, 20)?;
         realm.restart(days_ago)?;
     }
 
     let (mut device, _) = boot(image, files.path(), &realm.port)?;
-    realm.wait_for(&mut device)?;
+    desk.wait_for(&mut device)?;
     println!("member: pulled its keys, and read the sealed history");
     for _ in 0..40 {
-        realm.order(1)?;
+        desk.order(&realm, 1)?;
     }
-    realm.wait_for(&mut device)?;
+    desk.wait_for(&mut device)?;
     stop(device)?;
 
-    realm.order(300)?;
+    desk.order(&realm, 300)?;
     let (mut device, _) = boot(image, files.path(), &realm.port)?;
-    realm.wait_for(&mut device)?;
+    desk.wait_for(&mut device)?;
     println!("member: resumed after a power cut");
     realm.restart(0)?;
-    realm.order(5)?;
-    realm.wait_for(&mut device)?;
+    desk.order(&realm, 5)?;
+    desk.wait_for(&mut device)?;
     println!("member: resumed after a restart of the station");
     stop(device)?;
     if fs::read(files.path().join("epoch"))? == [0; 8] {
         return Err("the firmware did not store its epoch".into());
     }
-    realm.check_answers()
+    desk.check_answers(&realm)
 }
 
-/// Invites the device, and stores the parts of its invitation. None of them is a key of the group.
-fn provision(realm: &Realm) -> Result<TempDir> {
-    let id = SecretKey::from_seed(DEVICE_SEED).node_id();
-    let mut invite = realm.command(&format!("invite realm valve --id {id} --json"), &[])?;
-    let invitation = Invitation::parse(&format!("{{{}", invite.wait_for(1, "{")?))?;
-    let address = invitation.stations[0].trim_start_matches("tls://");
-    let (station, _) = address.split_once('@').ok_or("the address has no id")?;
-
-    let files = TempDir::new()?;
-    let store = |name: &str, bytes: &[u8]| fs::write(files.path().join(name), bytes);
-    store("key", &DEVICE_SEED)?;
-    store("epoch", &[0; 8])?;
-    store("station", NodeId::from_hex(station)?.as_bytes())?;
-    store("trust", invitation.trust[0].1.as_bytes())?;
-    store("grant", &invitation.grants.concat())?;
-    Ok(files)
-}
-
-/// Cuts the device's power, and checks its log.
-fn stop(mut device: Process) -> Result {
-    device.stop();
-    check_memory(&device, STACK_BUDGET)?;
-    let mut faults = device.after("loss ").chain(device.after("panic "));
-    match faults.next() {
-        Some(fault) => Err(format!("the firmware reported {fault}").into()),
-        None => Ok(()),
-    }
-}
-
-/// A folder with `tidings up`, and the member `desk`, which gives the orders.
-struct Realm {
-    up: Option<Process>,
-    tidings: std::path::PathBuf,
-    folder: TempDir,
-    port: String,
-    /// How far the clocks of its processes are set back.
-    days_ago: u32,
+/// The member that gives the orders.
+#[derive(Default)]
+struct Desk {
     /// The orders so far, whose payloads count from 1.
     orders: usize,
 }
 
-impl Realm {
-    fn new(tidings: &str) -> Result<Self> {
-        let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
-        Ok(Self {
-            up: None,
-            tidings: fs::canonicalize(tidings)?,
-            folder: TempDir::new()?,
-            port: port.to_string(),
-            days_ago: 0,
-            orders: 0,
-        })
-    }
-
-    fn restart(&mut self, days_ago: u32) -> Result {
-        (self.up, self.days_ago) = (None, days_ago);
-        let listen = format!("tls://127.0.0.1:{}", self.port);
-        let up = self.start(&format!("up realm --group demo/acme --listen {listen}"))?;
-        self.up.insert(up).wait_for(1, "distributor is ready")?;
-        Ok(())
-    }
-
+impl Desk {
     /// Publishes the next orders in one run.
-    fn order(&mut self, count: usize) -> Result {
+    fn order(&mut self, realm: &Realm, count: usize) -> Result {
         let lines = Vec::from_iter((1..=count).map(|n| (self.orders + n).to_string()));
-        self.command("pub demo/acme/orders --config desk/node.toml", &lines)?;
+        realm.command("pub demo/acme/orders --config desk/node.toml", &lines)?;
         self.orders += count;
         Ok(())
     }
@@ -145,21 +83,16 @@ impl Realm {
         Ok(())
     }
 
-    fn check_answers(&self) -> Result {
-        let flags = "--config desk/node.toml --from invited --since start --until-now --json";
-        let sub = self.command(&format!("sub demo/acme/done {flags}"), &[])?;
-        let items = sub
-            .lines
-            .iter()
-            .map(|line| serde_json::from_str::<Value>(line));
-        let answers = Vec::from_iter(items.flatten().filter(|item| item["payload"].is_string()));
+    fn check_answers(&self, realm: &Realm) -> Result {
+        let items = realm.history("demo/acme/done")?;
+        let answers = Vec::from_iter(items.iter().filter(|item| item["payload"].is_string()));
         let is_right = |(answer, order): (&Value, usize)| {
             answer["payload"] == format!("done {order}")
                 && answer["sealed"] == true
                 && answer["name"] == "valve"
         };
-        if answers.len() != self.orders || !answers.iter().zip(1..).all(is_right) {
-            eprintln!("{}", sub.lines.join("\n"));
+        if answers.len() != self.orders || !answers.iter().copied().zip(1..).all(is_right) {
+            items.iter().for_each(|item| eprintln!("{item}"));
             return Err("the answers of the firmware do not match the orders".into());
         }
         println!(
@@ -167,30 +100,5 @@ impl Realm {
             answers.len()
         );
         Ok(())
-    }
-
-    /// Runs a command to its successful end.
-    fn command(&self, arguments: &str, input: &[String]) -> Result<Process> {
-        let mut process = self.start(arguments)?;
-        input.iter().try_for_each(|line| process.write_line(line))?;
-        process.finish()?;
-        Ok(process)
-    }
-
-    fn start(&self, arguments: &str) -> Result<Process> {
-        let mut command = Command::new(&self.tidings);
-        command.args(arguments.split(' ')).current_dir(&self.folder);
-        if self.days_ago > 0 {
-            let arch = std::env::consts::ARCH;
-            let library = format!("/usr/lib/{arch}-linux-gnu/faketime/libfaketimeMT.so.1");
-            if !fs::exists(&library)? {
-                return Err("libfaketime is missing: apt-get install faketime".into());
-            }
-            command
-                .env("LD_PRELOAD", library)
-                .env("FAKETIME", format!("-{}d", self.days_ago))
-                .env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
-        }
-        Process::start(&mut command)
     }
 }

@@ -20,22 +20,19 @@ mod heap;
 mod host;
 mod limits;
 mod line;
+mod node;
 mod orders;
 mod platform;
 #[path = "../random.rs"]
 mod random;
 
 use host::log;
-use line::{Input, Line};
+use line::Line;
+use node::STATION;
 use orders::Orders;
-use tidings::crypto::SecretKey;
-use tidings::{Action, Duration, Entropy, Group, KeyId, NodeId, Now, RealmId, StationRef, Token};
-use tidings_tls::endpoint::{Address, Endpoint, Settings, Step, Store};
+use tidings::{Action, Now};
+use tidings_tls::endpoint::{Step, Store};
 
-const REALM: &str = "demo";
-const GROUP: &str = "demo/acme";
-/// The only station.
-const STATION: StationRef = StationRef(0);
 const HEAP_BYTES: usize = 180 * 1024;
 
 #[cortex_m_rt::entry]
@@ -48,9 +45,9 @@ fn main() -> ! {
         let mono = uptime.now().mono;
         Now::new(mono, started.saturating_add(mono.as_micros() / 1000))
     };
-    let mut node = start(clock());
+    let mut node = node::start(clock(), u64::from_be_bytes(host::load(c"epoch")));
     let mut orders = Orders::read(clock(), &mut node);
-    let (mut line, mut buffer) = (Line::new(uart), [0; 512]);
+    let mut line = Line::new(uart);
     loop {
         let now = clock();
         match node.poll(now) {
@@ -60,14 +57,10 @@ fn main() -> ! {
                 let written = line.write(bytes);
                 node.wrote(now, STATION, written);
             }
-            Step::Wait(wait) => match line.read(&mut buffer, wait.may_read.contains(&STATION)) {
-                Input::Connected => node
-                    .connected(now, STATION)
-                    .unwrap_or_else(|_| line.close()),
-                Input::Bytes(bytes) => node.received(now, STATION, bytes),
-                Input::Disconnected => node.disconnected(now, STATION),
-                Input::Nothing => board::sleep(),
-            },
+            Step::Wait(wait) => {
+                let may_read = wait.may_read.contains(&STATION);
+                node::wait(&mut node, now, &mut line, may_read);
+            }
             Step::Store(request) => {
                 store(&request, &orders);
                 node.stored(request);
@@ -78,38 +71,6 @@ fn main() -> ! {
             _ => {}
         }
     }
-}
-
-/// Creates the endpoint from the device's key and the parts of its invitation.
-// Inlining would keep the temporary copies of the endpoint in the stack frame of `main`.
-#[inline(never)]
-fn start(now: Now) -> alloc::boxed::Box<Endpoint> {
-    let realm = RealmId::of_name(REALM);
-    let realm_key = KeyId::new(host::load(c"trust"));
-    let grant = platform::file(c"grant").expect("provide the file grant");
-    let settings = Settings::new(SecretKey::from_seed(host::load(c"key")))
-        // The bridge knows where the station is, so only the id matters here.
-        .station(Address::tls(
-            NodeId::new(host::load(c"station")),
-            "bridge",
-            7400,
-        ))
-        .group(
-            Group::new(realm, GROUP)
-                .pull_keys()
-                .token(Token::new(grant)),
-        )
-        .configure(|config| limits::apply(config).trust(realm, realm_key))
-        .dial_timeout(Duration::from_secs(5))
-        .random_source(|| Some(host::random()));
-    let epoch = u64::from_be_bytes(host::load(c"epoch"));
-    let node = Endpoint::new(
-        settings,
-        Some(epoch),
-        now,
-        Entropy::from_hardware(host::random()),
-    );
-    node.unwrap_or_else(|error| panic!("{error}")).into()
 }
 
 /// On real flash, alternate between two checksummed pages, so that a power cut leaves one intact.

@@ -11,7 +11,8 @@ use tidings::{Item, Now, RealmId, Sources, Start, Subscribe, SubscriptionId};
 use tidings_tls::endpoint::{Endpoint, Error};
 
 use crate::host::log;
-use crate::{REALM, platform};
+use crate::node::REALM;
+use crate::platform;
 
 const ORDERS: &str = "demo/acme/orders";
 const ANSWERS: &str = "demo/acme/done";

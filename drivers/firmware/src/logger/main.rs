@@ -1,0 +1,149 @@
+//! Example firmware that keeps its readings in flash until its station has accepted them. It is a
+//! member like `member/main.rs`, with an [`Outbox`] on the store of the core's example `logger`.
+//!
+//! RAM stands in for the flash, so the firmware imitates its power cuts. It drops its node and its
+//! outbox, and starts them again from the store.
+
+#![no_std]
+#![no_main]
+
+extern crate alloc;
+
+#[path = "../board.rs"]
+mod board;
+#[path = "../escape.rs"]
+mod escape;
+#[path = "../heap.rs"]
+mod heap;
+#[expect(dead_code, reason = "this image writes no files")]
+#[path = "../host.rs"]
+mod host;
+#[path = "../member/limits.rs"]
+mod limits;
+#[path = "../member/line.rs"]
+mod line;
+#[path = "../member/node.rs"]
+mod node;
+#[path = "../member/platform.rs"]
+mod platform;
+mod ram_flash;
+#[path = "../random.rs"]
+mod random;
+#[path = "../../../../core/examples/logger/store.rs"]
+mod store;
+
+use board::Uart;
+use embassy_futures::block_on;
+use host::log;
+use line::Line;
+use node::{REALM, STATION};
+use ram_flash::{PAGE, PAGES, RamFlash};
+use store::Store;
+use tidings::endpoint::flash::{Outbox, Work};
+use tidings::endpoint::{self, Step};
+use tidings::{Action, Now, Publish, RealmId};
+
+const HEAP_BYTES: usize = 180 * 1024;
+const TOPIC: &str = "demo/acme/readings";
+const SLOTS: u8 = 4;
+const MAX_LEN: usize = 768;
+/// The readings count from 1 to this.
+const READINGS: u32 = 40;
+
+/// What outlasts an imitated power cut.
+struct Device {
+    store: Store<RamFlash>,
+    line: Line<Uart>,
+    last_stored: u32,
+    removals: u32,
+}
+
+#[cortex_m_rt::entry]
+fn main() -> ! {
+    heap::init();
+    let (uart, mut uptime) = board::init();
+    let started = platform::date();
+    let mut clock = || {
+        let mono = uptime.now().mono;
+        Now::new(mono, started.saturating_add(mono.as_micros() / 1000))
+    };
+    // SAFETY: `main` runs once.
+    let flash = unsafe { RamFlash::take() };
+    let mut device = Device {
+        store: Store::new(flash, 0..3 * PAGE, 3 * PAGE..PAGES * PAGE),
+        line: Line::new(uart),
+        last_stored: 0,
+        removals: 0,
+    };
+    loop {
+        let occasion = device.run(&mut clock);
+        log!("restart {occasion}");
+        device.line.close();
+    }
+}
+
+impl Device {
+    /// Runs a node until the next imitated power cut, and says when that has come.
+    fn run(&mut self, clock: &mut dyn FnMut() -> Now) -> &'static str {
+        let epoch = block_on(self.store.epoch()).ok();
+        let slots = block_on(self.store.slots(SLOTS)).ok();
+        let (epoch, slots) = epoch.zip(slots).expect("cannot read the flash");
+        let mut node = node::start(clock(), epoch);
+        let outbox = Outbox::new(&mut node, clock(), slots, MAX_LEN);
+        let mut outbox = outbox.unwrap_or_else(|error| panic!("{error}"));
+        let (mut is_storing, mut is_done) = (false, false);
+        loop {
+            let now = clock();
+            if !is_storing && self.last_stored < READINGS {
+                let reading = Publish::new(RealmId::of_name(REALM), TOPIC, &(self.last_stored + 1));
+                is_storing = reading.is_ok_and(|it| outbox.submit(&node, now, it).is_ok());
+            } else if outbox.is_empty() && !core::mem::replace(&mut is_done, true) {
+                log!("stack {}", board::stack_used());
+                log!("heap {}", heap::peak());
+                log!("all readings are sent");
+            }
+            match outbox.poll(&mut node, now) {
+                Work::Stored(..) => {
+                    (self.last_stored, is_storing) = (self.last_stored + 1, false);
+                    if self.last_stored.is_multiple_of(10) && self.last_stored < READINGS {
+                        return "with a backlog";
+                    }
+                }
+                Work::Lost(_, why) => log!("loss {why}"),
+                Work::Held(_, why) => log!("held {why}"),
+                Work::Step(Step::Store(request @ endpoint::Store::Epoch(block))) => {
+                    match block_on(self.store.store_epoch(block.bound())) {
+                        Ok(()) => node.stored(request),
+                        Err(_) => node.store_failed(request),
+                    }
+                }
+                Work::Step(Step::Dial(..)) => self.line.dial(),
+                Work::Step(Step::Close(_)) => self.line.close(),
+                Work::Step(Step::Write(_, bytes)) => {
+                    let written = self.line.write(bytes);
+                    node.wrote(now, STATION, written);
+                }
+                Work::Step(Step::Wait(wait)) => {
+                    let may_read = wait.may_read.contains(&STATION);
+                    node::wait(&mut node, now, &mut self.line, may_read);
+                }
+                Work::Step(Step::Other(Action::Report(report))) => {
+                    log!("report {} {}", report.code, report.reason);
+                }
+                Work::Step(_) => {}
+                request => {
+                    if matches!(request, Work::Remove(_)) {
+                        self.removals += 1;
+                        // The station has this reading, so the next run sends a copy.
+                        if self.removals == 5 {
+                            return "before a removal";
+                        }
+                    }
+                    if block_on(self.store.serve(&mut outbox, now, request)).is_err() {
+                        log!("the flash is full, or has failed");
+                    }
+                }
+            }
+        }
+    }
+}
