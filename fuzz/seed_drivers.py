@@ -1,6 +1,7 @@
 """Inputs for the targets of the embedded node, of permissions, and of the drivers' parsers."""
 
 from collections.abc import Iterator
+from pathlib import Path
 
 from seed_mesh import step
 
@@ -116,7 +117,29 @@ def upgrade() -> Iterator[bytes]:
             yield bytes([piece]) + REQUEST + lines + b"\r\nrest"
 
 
+def flash() -> Iterator[bytes]:
+    """The values of the stored format's fixture, whole and with the head and checksum left out."""
+    is_slot, completes, names_record = 1, 2 | 4, 8
+    fixture = Path(__file__).resolve().parent.parent / "core/tests/endpoint/flash/v1.txt"
+    lines = [line.split() for line in fixture.read_text().splitlines()]
+    records = [bytes.fromhex(words[1])[16:] for words in lines if words[0] == "record"]
+    signed, quiet = (bytes.fromhex(words[1]) for words in lines if words[0] == "slot")
+
+    def value(flags: int, data: bytes) -> bytes:
+        return bytes([flags]) + len(data).to_bytes(2, "big") + data
+
+    first, *later = (value(completes, record[9:-8]) for record in records)
+    free = value(is_slot | completes, b"\x02" + bytes(17))
+    own = value(is_slot | completes | names_record, signed[9:-8])
+    for other in (free, value(is_slot | completes, quiet[9:-8]), value(is_slot, quiet), b""):
+        yield first + own + other + b"".join(later)
+    for record in records:
+        yield value(completes, record[9:-8]) + free + free
+        yield value(0, record) + first + free + free
+        yield value(4, record[:-8]) + value(4, b"\x02" + record[1:-8]) + free + free
+
+
 TARGETS = (
-    c_api, command, embedded, embedded_tls, endpoint, export_terms, files, packs, permissions,
-    stores, upgrade,
+    c_api, command, embedded, embedded_tls, endpoint, export_terms, files, flash, packs,
+    permissions, stores, upgrade,
 )
