@@ -53,6 +53,11 @@ fn a_fact_that_a_wrong_clock_has_dropped_arrives_late_after_the_correction() {
     all_pass(basic::draw, [2329]);
 }
 
+#[test]
+fn a_view_may_keep_its_value_if_a_refused_fact_has_replaced_a_newer_one() {
+    all_pass(wide::draw, [495]);
+}
+
 /// Few seeds let a restored log grow beyond a reader's position before that reader returns.
 #[test]
 fn a_reader_beyond_a_backup_gets_a_gap_although_the_log_has_grown_again() {

@@ -9,7 +9,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::facts::{Item, Number, number};
-use super::{Checker, Moment, Violation};
+use super::{Checker, Moment, SKEW_MS, Violation};
 use crate::collections::btree::BTreeMap;
 use crate::journal::{Fact, Label, Run, ServiceEntry};
 use crate::{NodeId, RealmId, Sources, Subscribe, WallMs};
@@ -201,7 +201,10 @@ pub(super) fn check_source(
     let (world, publisher) = (&checker.world, fact.of.publisher);
     let has_left = match request.sources {
         Sources::Members => world.revoked(publisher).is_some(),
-        Sources::Invited => world.revoked(publisher).is_some_and(|end| end < fact.date),
+        // membership.md: a fact may be dated within the term, give or take five minutes.
+        Sources::Invited => world
+            .revoked(publisher)
+            .is_some_and(|end| end.saturating_add(SKEW_MS) < fact.date),
         // Rule 1 covers a list of publishers, and a test answers the lookups of `Org` itself.
         _ => return None,
     };

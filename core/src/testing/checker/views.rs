@@ -180,7 +180,8 @@ impl<'a> Judge<'a> {
         if self.has_reported_limit() {
             return None;
         }
-        let newer = writes.iter().find(|it| self.replaces(it, shown))?;
+        let is_owed = |it: &&&Known| self.replaces(it, shown) && !self.is_hidden(it, writes);
+        let newer = writes.iter().find(is_owed)?;
         let text = format!(
             "has {name} in place of {}",
             self.checker.describe(&newer.fact)
@@ -252,6 +253,29 @@ impl<'a> Judge<'a> {
             )
         };
         self.losses.iter().any(is_limit)
+    }
+
+    /// Whether a load may have found a refused fact in the place of `write`, and has reported that.
+    ///
+    /// "Current values": if the sources refuse a fact's publisher, the topic keeps its value.
+    fn is_hidden(&self, write: &Known, writes: &[&Known]) -> bool {
+        let is_report = |it: &&Notice| {
+            matches!(
+                it,
+                Notice::Dropped {
+                    reason: DropReason::LastRefused,
+                    ..
+                }
+            )
+        };
+        let hides = |it: &&Known| {
+            !self
+                .checker
+                .world
+                .must_admit(self.request, &it.fact, self.date)
+                && !self.replaces(write, it)
+        };
+        self.losses.iter().any(is_report) && writes.iter().any(hides)
     }
 
     /// Whether a topic may have no value if this is its last write. The write is null, has outlived

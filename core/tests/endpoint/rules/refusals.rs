@@ -75,8 +75,8 @@ fn a_reader_refuses_a_revoked_publisher_once_its_verdict_has_expired() {
     assert_eq!(verdict(Sources::Members, 50, 400, 100), "");
     assert_says(&verdict(Sources::Members, 50, 500, 100), "was revoked");
     assert_eq!(verdict(Sources::Members, 50, 500, 300), "");
-    assert_eq!(verdict(Sources::Invited, 50, 500, 100), "");
-    assert_says(&verdict(Sources::Invited, 150, 500, 100), "was revoked");
+    assert_eq!(verdict(Sources::Invited, 400, 500, 100), "");
+    assert_says(&verdict(Sources::Invited, 401, 500, 100), "was revoked");
 }
 
 #[test]
