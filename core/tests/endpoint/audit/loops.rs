@@ -15,12 +15,11 @@ fn assert_passes(mut site: Site, habit: Habit, seed: u64) -> Site {
     if let Err(error) = site.play(seed) {
         panic!("{habit:?} fails with seed {seed}: {error}");
     }
-    assert!(site.flash.boots > 2, "{habit:?}, seed {seed}");
+    let (boots, orders, readings) = (site.flash.boots, site.flash.orders.len(), site.readings());
     assert!(
-        site.flash.orders.len() >= ROUNDS as usize / 2,
-        "{habit:?}, seed {seed}"
+        boots > 2 && orders >= ROUNDS as usize / 2 && readings > 0,
+        "{habit:?}, seed {seed}: {boots} boots, {orders} orders and {readings} readings"
     );
-    assert!(site.readings() > 0, "{habit:?}, seed {seed}");
     site
 }
 

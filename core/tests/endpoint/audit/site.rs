@@ -105,7 +105,8 @@ impl Site {
         self.run_for(ROUND);
         self.bed.start_faults(seed);
         while let Some(end) = self.office.begin_round(&mut self.bed) {
-            if self.office.round <= ROUNDS {
+            // The last reading follows the faults, because power cuts can lose all earlier ones.
+            if self.office.round <= ROUNDS + 1 {
                 self.device.send_reading(&self.bed, self.office.round);
             }
             self.run_until(end);
