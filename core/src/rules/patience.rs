@@ -62,7 +62,7 @@ impl Patience {
     }
 }
 
-/// The state of the lookup that checks a publisher again, after its facts have waited for their key.
+/// The state of the lookup that checks a publisher again, after its facts have waited for a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Review {
     /// The publisher needs no lookup, or the lookup has given a verdict.

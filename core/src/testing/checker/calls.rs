@@ -1,4 +1,4 @@
-//! Rule 11: a procedure gets a request once, and the result of a call says truly whether it has run.
+//! Rule 11: a procedure gets a request once, and a result says truly whether it has run.
 //!
 //! The checker does not rely on the ids in messages. It groups the calls that have one caller, one
 //! target and one body, and compares how many were made with how often a procedure has run. A test

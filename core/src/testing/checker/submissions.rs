@@ -1,4 +1,4 @@
-//! Rule 9: an endpoint numbers a topic's submissions in their order, and tells the truth about them.
+//! Rule 9: an endpoint numbers a topic's submissions in order, and reports true results.
 //!
 //! A success needs a station whose own journal shows that it has admitted the fact. Whether a
 //! failure has a cause is a separate question, because only a test that knows all its requests can

@@ -1,8 +1,8 @@
 //! Changes the list of a B-tree's leaves.
 //!
 //! These functions move whole leaves, and neither read nor drop an entry. Their machine code is
-//! therefore the same for every type of entry, and the compiler keeps only one copy of each, as long
-//! as it does not inline them.
+//! therefore the same for every type of entry, and the compiler keeps only one copy of each, as
+//! long as it does not inline them.
 
 use alloc::vec::Vec;
 

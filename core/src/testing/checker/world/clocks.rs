@@ -29,7 +29,7 @@ impl World {
         [&self.stations, nodes].concat()
     }
 
-    /// These nodes, and each host that is no ordinary member: the stations and the realm's services.
+    /// These nodes, and each host without an invitation, such as a station or the distributor.
     pub(crate) fn services_and(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let services = self.nodes.iter().filter(|it| it.invited.is_none());
         let services = services.map(|it| it.id);

@@ -1,4 +1,4 @@
-//! The station returns with another key: a spare one that its members know, or one that they do not.
+//! The station returns with another key: a spare that its members know, or an unknown one.
 
 use tidings_common::files::NodeConfig;
 use tidings_faults::pipeline::reserve_port;
