@@ -4,7 +4,7 @@ A mention is `docs/NAME.md` in any tracked text file, with or without an anchor.
 a bare `NAME.md` in lower case is one too. lychee, which must be on the PATH, does the checking.
 It sees only links, so this script turns the mentions into links for it.
 
-Usage: python3 scripts/links.py
+Usage: python3 scripts/docs/links.py
 """
 
 import re
@@ -13,7 +13,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 PAGE = r"([a-z][a-z0-9_-]*\.md\b(?:#[\w-]+)?)"
 WITH_FOLDER = re.compile(rf"\bdocs/{PAGE}")
 WITHOUT_FOLDER = re.compile(rf"(?<![\w/.-]){PAGE}")

@@ -14,7 +14,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 APPENDIX = "files"
 FENCED = r"^ *(?P<fence>`{3,}).*?^ *(?P=fence)$"

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """House rules no compiler knows: unfinished work, and texts that must not drift from the code they quote.
 
-    python3 scripts/tidy.py           check; exit code 1 and one line per fault
-    python3 scripts/tidy.py --write   copy the quoted files into the documents again
+    python3 scripts/docs/tidy.py           check; exit code 1 and one line per fault
+    python3 scripts/docs/tidy.py --write   copy the quoted files into the documents again
 """
 
 import pathlib
@@ -10,7 +10,7 @@ import re
 import subprocess
 import sys
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 UNFINISHED = re.compile(r"\b(todo|unimplemented|dbg)!\(|#\[ignore\]|\b(FIXME|XXX)\b")
 # <!-- file: PATH --> and then one fenced block, which must be that file's text.
 QUOTE = re.compile(r"(<!-- file: (?P<path>\S+) -->\n```\w*\n)(?P<text>.*?)(^```$)", re.S | re.M)
@@ -59,7 +59,7 @@ def document_faults(path, write):
         if write:
             path.write_text(wanted)
         else:
-            yield "quotes a file that reads differently now: python3 scripts/tidy.py --write"
+            yield "quotes a file that reads differently now: python3 scripts/docs/tidy.py --write"
 
 
 def main():

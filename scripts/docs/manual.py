@@ -5,7 +5,7 @@ A command must exit with 0, or report that it is ready and later stop cleanly. I
 subscribes and then publishes, the subscriber must print something. `manual.toml` has what the
 examples take for granted, and lists those that other tests cover.
 
-Usage: python3 scripts/manual.py TIDINGS [PAGE...]
+Usage: python3 scripts/docs/manual.py TIDINGS [PAGE...]
 """
 
 import os
@@ -21,7 +21,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 NOTES = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
 BLOCK = re.compile(
     r"^```(\w*)[^\n]*\n(.*?)^```$|(?<=\n\n)((?: {4}[^\n]*\n)+)", re.MULTILINE | re.DOTALL
