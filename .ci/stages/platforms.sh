@@ -1,0 +1,72 @@
+# Tests the bindings and the firmware, and their conformance.
+
+# Does the compiling for the stage `pytest`.
+extension() {
+    drivers/python/run build
+}
+
+# The Python package: ruff, mypy, its stubs and tests, the examples of the manual and the faults.
+pytest() {
+    need mosquitto
+    drivers/python/run
+}
+
+# Does the compiling for the stage `javascript`, and runs tsc, eslint and prettier.
+module() {
+    need node npm /usr/bin/rustc
+    drivers/js/run build check
+}
+
+# The npm package under Node and in Chromium, and the examples of docs/javascript.md.
+javascript() {
+    need node npm chromium /usr/bin/rustc
+    drivers/js/run build peers test browser
+}
+
+c() {
+    need cbindgen
+    drivers/c/run
+}
+
+# The embedded node over its async driver, on the host.
+device() {
+    if is_full; then drivers/embedded/run; else drivers/embedded/run --short; fi
+}
+
+# Does the compiling for the stage `firmware`.
+image() {
+    need qemu-system-arm /usr/bin/rustc
+    drivers/firmware/run --build-only
+}
+
+firmware() {
+    need qemu-system-arm /usr/bin/rustc
+    drivers/firmware/run
+}
+
+firmware_tls() {
+    need faketime qemu-system-arm /usr/bin/rustc
+    drivers/firmware/run --tls
+}
+
+wasm() {
+    need node /usr/bin/rustc
+    drivers/conformance/wasm/run
+}
+
+conformance() {
+    if is_full; then scripts/conformance; else scripts/conformance --short; fi
+}
+
+# The Python and npm packages against the conformance profiles.
+profiles() {
+    need node npm /usr/bin/rustc
+    drivers/js/run build peers
+    scripts/conformance --packages
+}
+
+# The conformance cases against slow programs. It mostly waits.
+delayed() {
+    need cc node
+    scripts/conformance --delayed
+}
