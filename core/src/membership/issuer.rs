@@ -31,7 +31,7 @@ mod step;
 mod submission;
 mod term_change;
 mod terms;
-#[cfg(test)]
+#[cfg(all(test, feature = "sim"))]
 mod tests;
 mod versions;
 
