@@ -31,6 +31,15 @@ lint() {
     local with_c='cc|aws-lc-.*|ring'
     builds_without "$with_c" -p tidings --features tls
     builds_without "$with_c" -p tidings-tour
+    if comm -23 <(crates_with_features) <(crates_with_features --workspace) | grep .; then
+        echo "cargo test compiles these again: add their features to drivers/suite/features"
+        return 1
+    fi
+}
+
+# crates_with_features ARGUMENT...: lists what the tests of these packages compile.
+crates_with_features() {
+    cargo tree --locked --prefix none --format '{p} {f}' "$@" | sed 's/ (\*)$//' | sort -u
 }
 
 # builds_without PATTERN ARGUMENT...: fails if these packages and features need a matching crate.
