@@ -120,7 +120,7 @@ def upgrade() -> Iterator[bytes]:
 def flash() -> Iterator[bytes]:
     """The values of the stored format's fixture, whole and with the head and checksum left out."""
     is_slot, completes, names_record = 1, 2 | 4, 8
-    fixture = Path(__file__).resolve().parent.parent / "core/tests/endpoint/flash/v1.txt"
+    fixture = Path(__file__).resolve().parents[2] / "core/tests/endpoint/flash/v1.txt"
     lines = [line.split() for line in fixture.read_text().splitlines()]
     records = [bytes.fromhex(words[1])[16:] for words in lines if words[0] == "record"]
     signed, quiet = (bytes.fromhex(words[1]) for words in lines if words[0] == "slot")

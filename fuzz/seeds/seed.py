@@ -15,7 +15,7 @@ import seed_promise
 import seed_resend
 
 HERE = pathlib.Path(__file__).resolve().parent
-VECTORS = HERE.parent / "vectors"
+VECTORS = HERE.parent.parent / "vectors"
 LONGEST = 4096  # what fuzz/run mutates; longer cases are the vector runner's
 PHASES = ["open", "opener", "challenge", "connect", "hello"]  # in the order of the frame target
 
@@ -75,7 +75,7 @@ def keyring():
 def positions():
     for entry in entries("positions"):
         yield bytes.fromhex(entry["hex"])
-    yield (HERE.parent / "drivers/cli/tests/compatibility/positions-v3/position").read_bytes()
+    yield (HERE.parent.parent / "drivers/cli/tests/compatibility/positions-v3/position").read_bytes()
 
 
 def publication():
