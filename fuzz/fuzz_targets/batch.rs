@@ -20,8 +20,8 @@ use tidings::wire::{
     BatchTree, Body, Draft, MAX_BATCH_OVERHEAD, Object, Publication, RootCache, RootSlot,
 };
 use tidings::{PublicationHash, Verification};
-use tidings_fuzz::draft::{node, realm};
-use tidings_fuzz::receiver::{Receiver, TOPIC};
+use tidings_fuzz::harness::receiver::{Receiver, TOPIC};
+use tidings_fuzz::input::draft::{node, realm};
 
 const PUBLISHER: u64 = 1;
 /// The change that sends a run.
@@ -88,7 +88,7 @@ fn verify(bytes: &[u8], unchanged: bool, cache: &mut RootCache<Vec<RootSlot>>) {
         unchanged
     );
     let key = PublicKey::decode(FAKE_PROFILE, object.key.try_into().unwrap()).unwrap();
-    let by_model = tidings_fuzz::batch::signed(object.tbs, object.signature).is_some_and(
+    let by_model = tidings_fuzz::decoders::batch::signed(object.tbs, object.signature).is_some_and(
         |(label, message)| key.verify(label, &message, object.signature.first_chunk().unwrap()),
     );
     assert_eq!(by_model, unchanged);
@@ -129,7 +129,7 @@ fn altered_run(batch: &[Vec<u8>], first: u8, carried: u8, change: u8) -> Vec<u8>
         batch.len()
     };
     let (key, signature) = (objects[0].key, &objects[0].signature[..64]);
-    let mut run = tidings_fuzz::batch::run(key, signature, count, &leaves);
+    let mut run = tidings_fuzz::decoders::batch::run(key, signature, count, &leaves);
     if change % 8 == 6 {
         // The key stays, because the checks need a valid one.
         let at = 34 + (first * 251 + usize::from(change)) % (run.len() - 34);

@@ -12,7 +12,7 @@ use libfuzzer_sys::fuzz_target;
 use tidings::call::{CallContext, CallKey, Message, ReplyKey, Suite};
 use tidings::distributor::Pull;
 use tidings::{NodeId, RealmId, WallMs};
-use tidings_fuzz::{cbor, topic};
+use tidings_fuzz::decoders::{cbor, topic};
 
 static KEYS: LazyLock<[CallKey; 2]> = LazyLock::new(|| {
     [Suite::X25519, Suite::XWing].map(|suite| CallKey::derive(suite, &[0x11; 32]))

@@ -12,7 +12,7 @@ use tidings::wire::cbor::{Reader, Value, Writer, check};
 use tidings::wire::{
     DecodeError, HumanReadable, PayloadError, from_payload, from_payload_detailed,
 };
-use tidings_fuzz::cbor::{Tree, parse};
+use tidings_fuzz::decoders::cbor::{Tree, parse};
 
 fuzz_target!(|data: &[u8]| {
     let Some((&mode, bytes)) = data.split_first() else {

@@ -11,9 +11,9 @@
 //! Guarded scripts add lookups and groups with arbitrary answers. Only admitted publishers are
 //! delivered, only live keys decrypt, and a group's publications are always sealed.
 //!
-//! Input: an options byte, chunk lengths, then steps (`steps.rs`, `history_steps.rs`). Step kinds
-//! that stations do not use become application calls. The first station and the last accept the
-//! first subscription at once, so that most scripts deliver facts.
+//! Input: an options byte, chunk lengths, then steps (`steps::common`, `steps::history`). Step
+//! kinds that stations do not use become application calls. The first station and the last accept
+//! the first subscription at once, so that most scripts deliver facts.
 
 #![no_main]
 
@@ -24,14 +24,15 @@ use tidings::{
     Batches, Client, ClientConfig, ClientLimits, Duration, Instant, Mode, Now, OnFull, Publish,
     Refusal, Seed, Sources, Start, Subscribe, WallMs,
 };
-use tidings_fuzz::asks::{Bounds, ORG};
-use tidings_fuzz::draft::{node, realm};
-use tidings_fuzz::hostile::{DriverStyle, Harness, Subject, compare};
-use tidings_fuzz::options::Options;
-use tidings_fuzz::peer::LINKS;
-use tidings_fuzz::promise::Promise;
-use tidings_fuzz::reader::Reader;
-use tidings_fuzz::{history_steps, keys, steps};
+use tidings_fuzz::harness::hostile::{DriverStyle, Harness, Subject, compare};
+use tidings_fuzz::harness::peer::LINKS;
+use tidings_fuzz::input::draft::{node, realm};
+use tidings_fuzz::input::keys;
+use tidings_fuzz::input::options::Options;
+use tidings_fuzz::models::asks::{Bounds, ORG};
+use tidings_fuzz::models::promise::Promise;
+use tidings_fuzz::models::reader::Reader;
+use tidings_fuzz::steps;
 
 fuzz_target!(|data: &[u8]| compare(data, harness));
 
@@ -134,17 +135,17 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
     }
     all.extend(subscribe(&mut harness, 0, 8, 1));
     connect(&mut harness);
-    steps::steps(data, |kind, bytes, raw| {
+    steps::common::steps(data, |kind, bytes, raw| {
         match kind {
-            NUMBERS => steps::numbers(&mut harness, bytes),
+            NUMBERS => steps::common::numbers(&mut harness, bytes),
             COMMIT => commit(&mut harness, &mut all, bytes[0]),
             RESTART => restart(&mut harness, &mut all),
-            _ if steps::common(&mut harness, kind, bytes, raw) => {}
+            _ if steps::common::common(&mut harness, kind, bytes, raw) => {}
             0xf0.. if setup.guarded => all.extend(guarded(&mut harness, kind, bytes)),
             0xf0.. => all.extend(local(&mut harness, bytes)),
             0x60.. if setup.paced && kind % 16 == 15 => slow_down(&mut harness, bytes),
-            0x60.. if setup.paced => _ = history_steps::step(&mut harness, kind, bytes),
-            _ => steps::station(&mut harness, kind, bytes),
+            0x60.. if setup.paced => _ = steps::history::step(&mut harness, kind, bytes),
+            _ => steps::common::station(&mut harness, kind, bytes),
         }
         harness.settle();
     });
@@ -164,7 +165,7 @@ fn connect(harness: &mut Harness<'_>) {
     for at in 0..LINKS {
         harness.connect(at, 0);
     }
-    steps::station(harness, ACCEPT, [0; 3]);
+    steps::common::station(harness, ACCEPT, [0; 3]);
     harness.wait(0, 0);
 }
 
@@ -210,7 +211,7 @@ fn local(harness: &mut Harness<'_>, [a, b, c]: [u8; 3]) -> Option<Subscription> 
         0 => return subscribe(harness, b, 0, c),
         1 => harness.unsubscribe(usize::from(b % 4)),
         _ => {
-            let topic = steps::TOPICS[usize::from(b % 4)];
+            let topic = steps::common::TOPICS[usize::from(b % 4)];
             let request = lasting(Publish::new(realm(), topic, &c).expect("a number"), c);
             let now = harness.now();
             if let Some(client) = harness.under.client() {
@@ -268,7 +269,7 @@ fn lasting(request: Publish, c: u8) -> Publish {
 
 /// Publishes a running count as the payload.
 fn publish(harness: &mut Harness<'_>, a: u8, b: u8, c: u8) {
-    let topic = steps::GUARDED[usize::from(b % 4)];
+    let topic = steps::common::GUARDED[usize::from(b % 4)];
     let payload = tidings::wire::to_payload(&harness.books.made.len()).expect("a number");
     let group = usize::from(a % 4).checked_sub(1);
     let named = group.and_then(|group| harness.asks.group(group));

@@ -67,7 +67,7 @@ use serde_json::Value;
 use tidings::internal::fakes::START;
 use tidings::{AccessRules, KeyId, RealmId};
 use tidings_common::formats as files;
-use tidings_fuzz::edit::Edit;
+use tidings_fuzz::input::edit::Edit;
 use tidings_fuzz::stored;
 
 use self::permissions::PermissionSettings;

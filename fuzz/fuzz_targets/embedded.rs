@@ -19,8 +19,8 @@ use tidings::wire::{
     self, Frame, Position, Progress, Published, Refused, ResumeOutcome, Skipped, Subscribed, Via,
 };
 use tidings::{Binding, Duration, Instant, NodeId, Now, RunId};
-use tidings_fuzz::device::Station;
-use tidings_fuzz::draft::{PublicationSpec, node, realm};
+use tidings_fuzz::harness::device::Station;
+use tidings_fuzz::input::draft::{PublicationSpec, node, realm};
 
 const FILTER: &str = "fuzz/a/*";
 /// The filter does not match the last one.

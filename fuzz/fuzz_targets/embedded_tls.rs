@@ -15,7 +15,7 @@ use tidings::embedded::{Config, Node, Storage};
 use tidings::internal::fakes::{START, entropy};
 use tidings::wire::Frame;
 use tidings::{Instant, Now};
-use tidings_fuzz::device::Station;
+use tidings_fuzz::harness::device::Station;
 use tidings_tls::embedded::Dialler;
 use tidings_tls::{NodeKey, Tls};
 

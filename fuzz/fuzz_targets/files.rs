@@ -26,7 +26,7 @@ use tidings_common::files::NodeConfig;
 use tidings_common::node::audit::{Audit, Options};
 use tidings_common::node::stored::{checkpoint_text, parse_checkpoint, parse_epoch, parse_key};
 use tidings_common::{StationAddress, WebSocketAddress};
-use tidings_fuzz::edit::Edit;
+use tidings_fuzz::input::edit::Edit;
 use tidings_json::Invitation;
 
 const SECRET: &str = "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60";

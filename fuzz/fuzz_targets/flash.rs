@@ -11,7 +11,7 @@ use tidings::endpoint::Step;
 use tidings::endpoint::flash::{Outbox, Work};
 use tidings::testbed::{Host, Socket, Testbed};
 use tidings::{Duration, Endpoint, Entropy};
-use tidings_fuzz::topic;
+use tidings_fuzz::decoders::topic;
 
 const IS_SLOT: u8 = 1;
 const ADDS_HEAD: u8 = 2;

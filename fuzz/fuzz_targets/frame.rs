@@ -11,7 +11,8 @@ use tidings::wire::{
     DEFAULT_MAX_FRAME, Event, Frame, FrameFault, FrameSplit, HANDSHAKE_CAP, Object, Phase, Publish,
     Run, next_frame,
 };
-use tidings_fuzz::{cbor, cuts};
+use tidings_fuzz::decoders::cbor;
+use tidings_fuzz::input::cuts;
 
 const PHASES: [Phase; 5] = [
     Phase::Established,

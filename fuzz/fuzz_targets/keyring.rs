@@ -18,7 +18,7 @@ use tidings::keyring::{
     RequestSlot, write_answer,
 };
 use tidings::{Instant, KeyPeriods, NodeId, Now, Seed, WallMs};
-use tidings_fuzz::keys::Given;
+use tidings_fuzz::input::keys::Given;
 
 const PREFIX: &str = "io.example/acme/shop";
 const START: u64 = 1_790_000_000_000;

@@ -8,8 +8,8 @@
 use libfuzzer_sys::fuzz_target;
 use tidings::inbound::lane::{Lane, Mode, Offer, OfferResult, OrderSlot};
 use tidings::{Instant, Now, WallMs};
-use tidings_fuzz::ledger::{Ledger, Taken};
-use tidings_fuzz::script::{self, Config, Step, WALL};
+use tidings_fuzz::input::script::{self, Config, Step, WALL};
+use tidings_fuzz::models::ledger::{Ledger, Taken};
 
 fuzz_target!(|data: &[u8]| {
     if let Some((config, steps)) = script::read(data) {

@@ -19,7 +19,7 @@ use std::ops::ControlFlow;
 use libfuzzer_sys::fuzz_target;
 use tidings::WallMs;
 use tidings::store::Entry;
-use tidings_fuzz::draft::PublicationSpec;
+use tidings_fuzz::input::draft::PublicationSpec;
 
 mod tables {
     pub const ENTRIES: () = ();

@@ -12,8 +12,8 @@ use libfuzzer_sys::fuzz_target;
 use tidings::crypto::{Profile, SecretKey, Signer};
 use tidings::pass::{Pass, segment};
 use tidings::wire::object::{GRANT_LABEL, PASS_LABEL, sign_tbs, write_object};
-use tidings_fuzz::cbor::Tree;
-use tidings_fuzz::fields::{Fields, are_filters, is_id, number, text};
+use tidings_fuzz::decoders::cbor::Tree;
+use tidings_fuzz::decoders::fields::{Fields, are_filters, is_id, number, text};
 
 fuzz_target!(|tbs: &[u8]| {
     let signer = SecretKey::from_seed([3; 32]);

@@ -13,9 +13,9 @@ use tidings::wire::{Frame, Publish, Role, Route, Subscribe};
 use tidings::{
     AccessRules, Admission, Binding, Instant, LinkEvent, Now, Seed, Station, StationConfig,
 };
-use tidings_fuzz::draft::{PublicationSpec, node, realm};
-use tidings_fuzz::peer::{PeerLink, key_of};
-use tidings_fuzz::topic::matches;
+use tidings_fuzz::decoders::topic::matches;
+use tidings_fuzz::harness::peer::{PeerLink, key_of};
+use tidings_fuzz::input::draft::{PublicationSpec, node, realm};
 
 const NOW: Now = Now::new(Instant::ORIGIN, START);
 const FILTERS: [&str; 8] = [

@@ -12,8 +12,8 @@ use tidings::internal::unwrap_position;
 use tidings::wire::Positions;
 use tidings::wire::cbor::Writer;
 use tidings::{Instant, Now};
-use tidings_fuzz::draft::realm;
-use tidings_fuzz::positions::{Committed, Lane, Station, read};
+use tidings_fuzz::decoders::positions::{Committed, Lane, Station, read};
+use tidings_fuzz::input::draft::realm;
 
 fuzz_target!(|data: &[u8]| {
     let decoded = Positions::decode(data);

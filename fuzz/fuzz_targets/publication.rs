@@ -10,7 +10,7 @@ use tidings::crypto::{Profile, PublicKey, Signer};
 use tidings::internal::fakes::{FAKE_PROFILE, fake_signer};
 use tidings::wire::{Body, Draft, Publication};
 use tidings::{NodeId, RealmId, WallMs};
-use tidings_fuzz::{batch, cbor, publication as model};
+use tidings_fuzz::decoders::{batch, cbor, publication as model};
 
 fuzz_target!(|data: &[u8]| {
     let Some((&mode, bytes)) = data.split_first() else {

@@ -14,7 +14,7 @@ use tidings::grant::{Capability, Grant};
 use tidings::record::{Record, Statement, key_id};
 use tidings::wire::object::{GRANT_LABEL, RECORD_LABEL, sign_tbs, write_object};
 use tidings::{NodeId, WallMs};
-use tidings_fuzz::cbor;
+use tidings_fuzz::decoders::cbor;
 
 const PROFILE: Profile = Profile::ED25519;
 /// The time of the vectors, from which the seeds come.

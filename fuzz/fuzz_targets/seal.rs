@@ -19,7 +19,7 @@ use tidings::internal::fakes::{FAKE_PROFILE, fake_signer};
 use tidings::keyring::{KeyPeriod, KeySelector, read_question, write_answer, write_question};
 use tidings::wire::{self, Body, Draft, Publication, Sealed};
 use tidings::{KeyPeriods, NodeId, RealmId, Seed, WallMs};
-use tidings_fuzz::cbor;
+use tidings_fuzz::decoders::cbor;
 
 const TOPIC: &str = "weather/acme/app/days/measured_v1";
 

@@ -12,8 +12,7 @@
 //! - timers make progress, paused links can resume and tables stay within their limits;
 //! - the trace does not depend on how input is split.
 //!
-//! Input: an options byte, chunk lengths, then steps (`steps.rs`, `mesh_steps.rs`,
-//! `backbone_steps.rs`, `node_steps.rs`, `history_steps.rs`).
+//! Input: an options byte, chunk lengths, then steps (`src/steps`).
 
 #![no_main]
 
@@ -21,18 +20,18 @@ use libfuzzer_sys::fuzz_target;
 use tidings::internal::fakes::{START, entropy, fake_signer};
 use tidings::store::{Contents, MemoryStore, Retention};
 use tidings::{Duration, Instant, Now, Publish, Seed, Station, StationConfig, StationLimits};
-use tidings_fuzz::asks::Bounds;
-use tidings_fuzz::backbone::Backbone;
-use tidings_fuzz::disk::Disk;
-use tidings_fuzz::draft::{node, realm};
-use tidings_fuzz::hostile::{DriverStyle, Harness, Subject, compare};
-use tidings_fuzz::kept::Kept;
-use tidings_fuzz::mesh::{PEERS, Peers};
-use tidings_fuzz::options::Options;
-use tidings_fuzz::peer::{LINKS, key_of};
-use tidings_fuzz::resumes::Resumes;
-use tidings_fuzz::senders::Senders;
-use tidings_fuzz::{backbone_steps, history_steps, mesh_steps, node_steps, steps};
+use tidings_fuzz::harness::disk::Disk;
+use tidings_fuzz::harness::hostile::{DriverStyle, Harness, Subject, compare};
+use tidings_fuzz::harness::peer::{LINKS, key_of};
+use tidings_fuzz::input::draft::{node, realm};
+use tidings_fuzz::input::options::Options;
+use tidings_fuzz::models::asks::Bounds;
+use tidings_fuzz::models::backbone::Backbone;
+use tidings_fuzz::models::kept::Kept;
+use tidings_fuzz::models::mesh::{PEERS, Peers};
+use tidings_fuzz::models::resumes::Resumes;
+use tidings_fuzz::models::senders::Senders;
+use tidings_fuzz::steps;
 
 fuzz_target!(|data: &[u8]| compare(data, harness));
 
@@ -121,15 +120,15 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
     for at in 0..LINKS {
         harness.connect(at, 0);
     }
-    steps::steps(data, |kind, bytes, raw| {
-        if !steps::common(&mut harness, kind, bytes, raw) {
+    steps::common::steps(data, |kind, bytes, raw| {
+        if !steps::common::common(&mut harness, kind, bytes, raw) {
             match kind {
                 0xf0.. => own(&mut harness, bytes),
                 0x60.. if setup.paced => paced(&mut harness, kind, bytes),
-                _ if mesh_steps::step(&mut harness, kind, bytes) => {}
-                _ if backbone_steps::step(&mut harness, kind, bytes) => {}
+                _ if steps::mesh::step(&mut harness, kind, bytes) => {}
+                _ if steps::backbone::step(&mut harness, kind, bytes) => {}
                 // Also send frames that only a station may send.
-                _ => steps::station(&mut harness, kind, bytes),
+                _ => steps::common::station(&mut harness, kind, bytes),
             }
         }
         harness.settle();
@@ -140,7 +139,7 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
     if let Some(Kept { disk, .. }) = &mut harness.kept {
         (disk.is_stalled, disk.store.is_full) = (false, false);
     }
-    node_steps::grant_everything(&mut harness);
+    steps::node::grant_everything(&mut harness);
     harness.finish();
     harness
 }
@@ -149,8 +148,8 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
 fn paced(harness: &mut Harness<'_>, kind: u8, bytes: [u8; 3]) {
     match kind {
         _ if kind % 16 == 15 => fault(harness, bytes),
-        0xc0.. => history_steps::step(harness, kind, bytes),
-        _ => node_steps::step(harness, kind, bytes),
+        0xc0.. => steps::history::step(harness, kind, bytes),
+        _ => steps::node::step(harness, kind, bytes),
     };
 }
 
@@ -183,7 +182,7 @@ fn restart(harness: &mut Harness<'_>, run: u8) -> Option<()> {
 /// The station publishes a fact of its own.
 fn own(harness: &mut Harness<'_>, [_, b, c]: [u8; 3]) {
     let now = harness.now();
-    let topic = steps::TOPICS[usize::from(b % 4)];
+    let topic = steps::common::TOPICS[usize::from(b % 4)];
     let request = Publish::new(realm(), topic, &c).expect("a number");
     let reached = harness.under.station().map(|station| {
         station

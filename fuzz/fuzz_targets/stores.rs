@@ -17,7 +17,7 @@ mod outbox;
 use std::path::Path;
 
 use libfuzzer_sys::fuzz_target;
-use tidings_fuzz::edit::Edit;
+use tidings_fuzz::input::edit::Edit;
 
 fuzz_target!(|data: &[u8]| {
     let &[store, table, row, high, low, removed, ref inserted @ ..] = data else {

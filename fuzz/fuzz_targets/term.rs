@@ -13,8 +13,8 @@ use tidings::crypto::{Profile, SecretKey, Signer};
 use tidings::record::{Record, RecordDraft, Statement, Subject, TermDraft};
 use tidings::wire::object::{RECORD_LABEL, sign_tbs, write_object};
 use tidings::{NodeId, RealmId, WallMs, topic};
-use tidings_fuzz::cbor::Tree;
-use tidings_fuzz::fields::{Fields, are_filters, is_id, number, text};
+use tidings_fuzz::decoders::cbor::Tree;
+use tidings_fuzz::decoders::fields::{Fields, are_filters, is_id, number, text};
 
 const NODE: NodeId = NodeId::new([2; 32]);
 const REALM: RealmId = RealmId::new([3; 32]);

@@ -4,7 +4,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use tidings::topic::{Tier, TopicName, check_filter, check_topic, matches};
-use tidings_fuzz::topic as model;
+use tidings_fuzz::decoders::topic as model;
 
 fuzz_target!(|data: &[u8]| {
     let Ok(text) = core::str::from_utf8(data) else {

@@ -97,7 +97,7 @@ def topic():
             yield entry["text"].encode()
 
 
-# Scripts of the order target (fuzz/src/script.rs): who is an epoch from 1 to 5, or 0 for a publication without one.
+# Scripts of the order target (fuzz/src/input/script.rs): who is an epoch from 1 to 5, or 0 for a publication without one.
 WAITS = [0, 0, 0, 0, 1, 5, 100, 249, 250, 251, 500, 1_000, 9_999, 10_001, 60_000, 600_001]
 HIGHEST = 240  # the number byte of 2^53 - 1
 
@@ -153,7 +153,7 @@ def sources():
         yield bounds + words(*(step for n in range(24) for step in ((FACT, n, n % 5), (ANSWER, 0, n % 8, n), (TIME, 9 * n % 250, n % 4))))
 
 
-# Scripts of the client and station targets (fuzz/src/words.rs): kind and three bytes. The upper half of the kind names the link.
+# Scripts of the client and station targets (fuzz/src/steps/common.rs): kind and three bytes. The upper half of the kind names the link.
 WAIT, CUT, CONNECT, SUBSCRIBE, PUBLISH, EVENT, SUBSCRIBED = 2, (3, 0), (3, 99), 6, 8, 9, 11
 LOCAL_SUBSCRIBE, LOCAL_PUBLISH = (0xF9, 0), (0xF9, 2)
 
@@ -166,7 +166,7 @@ def words(*steps):
 ASKED, JOIN, LEAVE_GROUP, GUARDED_SUBSCRIBE, GUARDED_PUBLISH = 0xFC, 0xFE, (0xFF, 0), 0xF9, 0xFB
 ADMIT, REFUSE, NO_ANSWER, WRONG = 0, 4, 6, 7  # of sources
 KEYS, OTHER_SECRET, BROKEN, OTHER_PERIOD, DENIED = 0, 3, 4, 5, 6  # of keys
-SEALED, TIMES = 10, range(8)  # at which time its key was, see words.rs
+SEALED, TIMES = 10, range(8)  # at which time its key was, see steps/common.rs
 
 
 def sealed(seq, when=0, group=0, topic=0, key=0, other=0, old=0, wire=0):

@@ -1,4 +1,4 @@
-"""Inputs for the `station` target on a backbone. `src/backbone_steps.rs` decodes the steps."""
+"""Inputs for the `station` target on a backbone. `src/steps/backbone.rs` decodes the steps."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""Inputs for the `station` target with peers. `src/mesh_steps.rs` decodes the steps."""
+"""Inputs for the `station` target with peers. `src/steps/mesh.rs` decodes the steps."""
 
 from collections.abc import Iterator
 

@@ -1,6 +1,6 @@
 """Inputs with credit and history, for the `client` and `station` targets.
 
-`src/node_steps.rs` and `src/history_steps.rs` decode the steps.
+`src/steps/node.rs` and `src/steps/history.rs` decode the steps.
 """
 
 from collections.abc import Iterator

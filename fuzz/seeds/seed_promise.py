@@ -1,7 +1,7 @@
 """Inputs that put the promise at risk: holes, full queues, long silences, restarts and resumes.
 
-`src/steps.rs` and `fuzz_targets/client.rs` decode the client's steps, and `src/node_steps.rs` the
-station's. Most use the last link, whose peer answers requests.
+`src/steps/common.rs` and `fuzz_targets/client.rs` decode the client's steps, and
+`src/steps/node.rs` the station's. Most use the last link, whose peer answers requests.
 """
 
 from collections.abc import Iterator

@@ -1,40 +1,8 @@
-//! Reference models for the fuzz targets. They follow WIRE.md and share no logic with the core.
+//! What the fuzz targets share. The decoders and models follow WIRE.md, and share no logic with the
+//! core.
 
-pub mod accounts;
-mod answers;
-pub mod asks;
-pub mod backbone;
-pub mod backbone_steps;
-pub mod batch;
-pub mod cbor;
-pub mod credit;
-pub mod cuts;
-pub mod device;
-pub mod disk;
-pub mod draft;
-pub mod edit;
-pub mod expiry;
-pub mod fields;
-pub mod history_steps;
-pub mod hostile;
-pub mod kept;
-pub mod keys;
-mod lanes;
-pub mod ledger;
-pub mod mesh;
-pub mod mesh_steps;
-pub mod node_steps;
-pub mod options;
-pub mod peer;
-pub mod positions;
-pub mod promise;
-pub mod publication;
-pub mod reader;
-pub mod receiver;
-pub mod resumes;
-pub mod script;
-pub mod senders;
+pub mod decoders;
+pub mod harness;
+pub mod input;
+pub mod models;
 pub mod steps;
-pub mod topic;
-mod trace;
-pub mod trust;

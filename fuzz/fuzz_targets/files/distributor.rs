@@ -13,7 +13,7 @@ use tidings::{Client, ClientConfig, Instant, KeyId, NodeId, Now, RealmId, Seed};
 use tidings_common::RemovedFile;
 use tidings_common::files::{KeyStore, SecretFile};
 use tidings_common::formats::signedfile;
-use tidings_fuzz::edit::Edit;
+use tidings_fuzz::input::edit::Edit;
 use tidings_fuzz::stored;
 
 use crate::{ID, hex};

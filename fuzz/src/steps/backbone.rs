@@ -3,10 +3,10 @@
 use tidings::RunId;
 use tidings::wire::{Frame, Subscribe};
 
-use crate::backbone::Stall;
-use crate::draft::realm;
-use crate::hostile::Harness;
-use crate::steps::{FILTERS, link, spec};
+use crate::harness::hostile::Harness;
+use crate::input::draft::realm;
+use crate::models::backbone::Stall;
+use crate::steps::common::{FILTERS, link, spec};
 
 /// The key of a publisher at another station. No other step uses it.
 const REMOTE: u64 = 20;

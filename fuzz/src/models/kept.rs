@@ -9,9 +9,9 @@ use tidings::wire::{
 };
 use tidings::{WallMs, topic};
 
-use crate::disk::{Disk, Stored};
-use crate::draft::realm;
-use crate::mesh::FEED_ID;
+use crate::harness::disk::{Disk, Stored};
+use crate::input::draft::realm;
+use crate::models::mesh::FEED_ID;
 
 /// One subscription to the kept realm.
 #[derive(Debug)]

@@ -6,11 +6,11 @@ use tidings::wire::{
     Progress, ResumeOutcome, Subscribed, Via,
 };
 
-use crate::draft::{node, realm};
-use crate::hostile::Harness;
-use crate::mesh::PEERS;
-use crate::peer::key_of;
-use crate::steps::{FILTERS, TOPICS, link, spec};
+use crate::harness::hostile::Harness;
+use crate::harness::peer::key_of;
+use crate::input::draft::{node, realm};
+use crate::models::mesh::PEERS;
+use crate::steps::common::{FILTERS, TOPICS, link, spec};
 
 /// Runs a step that only a peer takes. Returns `false` for other steps.
 pub fn step(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) -> bool {

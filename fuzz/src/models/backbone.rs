@@ -7,7 +7,7 @@ use tidings::internal::fakes::{ExternalLog, LogDriver};
 use tidings::wire::{Frame, Position, ResumeOutcome};
 use tidings::{Now, Station};
 
-use crate::draft::realm;
+use crate::input::draft::realm;
 
 /// The offsets per entry.
 const OFFSETS: u64 = 1024;

@@ -1,7 +1,7 @@
 //! Runs a client or station against peers that complete the handshake and then follow the fuzz
 //! input. The last peer also answers requests correctly.
 //!
-//! All output goes into a trace, so that two runs can be compared. `accounts.rs` checks that
+//! All output goes into a trace, so that two runs can be compared. `models::accounts` checks that
 //! nothing is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,22 +20,22 @@ use tidings::{
     Question, Station, StationRef, SubscriptionId, Turn, WallMs,
 };
 
-use crate::accounts::Books;
-use crate::asks::{Asks, Bounds};
-use crate::backbone::Backbone;
-use crate::credit::Credits;
-use crate::cuts;
-use crate::draft::{PublicationSpec, Repeatable};
-use crate::kept::Kept;
-use crate::mesh::{FEED_ID, PEERS, Peers};
-use crate::options::Options;
-use crate::peer::{LINKS, ONES, PeerLink, honest, stream_of};
-use crate::promise::Promise;
-use crate::reader::Reader;
-use crate::resumes::Resumes;
-use crate::senders::Senders;
-use crate::trace::Trace;
-use crate::trust::is_under_a_group;
+use crate::harness::peer::{LINKS, ONES, PeerLink, honest, stream_of};
+use crate::harness::trace::Trace;
+use crate::input::cuts;
+use crate::input::draft::{PublicationSpec, Repeatable};
+use crate::input::options::Options;
+use crate::models::accounts::Books;
+use crate::models::asks::{Asks, Bounds};
+use crate::models::backbone::Backbone;
+use crate::models::credit::Credits;
+use crate::models::kept::Kept;
+use crate::models::mesh::{FEED_ID, PEERS, Peers};
+use crate::models::promise::Promise;
+use crate::models::reader::Reader;
+use crate::models::resumes::Resumes;
+use crate::models::senders::Senders;
+use crate::models::trust::is_under_a_group;
 
 /// The machine under test.
 #[derive(Debug)]

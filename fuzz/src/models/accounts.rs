@@ -18,13 +18,13 @@ use tidings::topic;
 use tidings::wire::{Body, Frame, History, Publication, Route, SubscribePaced};
 use tidings::{Item, Mode, NodeId, Notice, Now, PublicationHash, SubscriptionStatus, WallMs};
 
-use crate::draft::{Lookup, Sent};
-use crate::expiry::Expiry;
-use crate::keys;
-use crate::lanes::Lanes;
-use crate::peer::LINKS;
-use crate::reader::Reader;
-use crate::trust::Trust;
+use crate::harness::peer::LINKS;
+use crate::input::draft::{Lookup, Sent};
+use crate::input::keys;
+use crate::models::expiry::Expiry;
+use crate::models::lanes::Lanes;
+use crate::models::reader::Reader;
+use crate::models::trust::Trust;
 
 /// A subscription on a link.
 #[derive(Debug, Default)]

@@ -2,7 +2,7 @@
 
 use tidings::topic;
 
-use crate::cbor::{self, Tree};
+use crate::decoders::cbor::{self, Tree};
 
 /// The entries of a map with text keys that nobody has taken yet.
 pub struct Fields(Vec<(Tree, Tree)>);

@@ -3,7 +3,7 @@
 use tidings::keyring::KeySelector;
 use tidings::{AskId, GroupId, NodeId, Now, Question, Source};
 
-use crate::keys::PREFIXES;
+use crate::input::keys::PREFIXES;
 
 /// The organisation whose nodes are looked up.
 pub const ORG: &str = "acme";

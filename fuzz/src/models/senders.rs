@@ -10,8 +10,8 @@ use tidings::internal::fakes::FAKE_PROFILE;
 use tidings::topic;
 use tidings::wire::{Frame, Publication};
 
-use crate::draft::{Lookup, node};
-use crate::peer::key_of;
+use crate::harness::peer::key_of;
+use crate::input::draft::{Lookup, node};
 
 #[derive(Debug, Default)]
 pub struct Senders {

@@ -14,7 +14,7 @@ use tidings::{
     SubscriptionId, WallMs,
 };
 
-use crate::draft::{Sent, realm};
+use crate::input::draft::{Sent, realm};
 
 #[derive(Debug)]
 pub struct Promise {

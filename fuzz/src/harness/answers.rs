@@ -5,10 +5,10 @@ use tidings::inbound::verdicts::SourceAnswer;
 use tidings::keyring::KeySelector;
 use tidings::{Answer, AskId, Group, GroupId, Misuse, Question, Token};
 
-use crate::asks::{About, Asked, Bounds};
-use crate::draft::{node, realm};
-use crate::hostile::Harness;
-use crate::keys::{self, Fault, PREFIXES};
+use crate::harness::hostile::Harness;
+use crate::input::draft::{node, realm};
+use crate::input::keys::{self, Fault, PREFIXES};
+use crate::models::asks::{About, Asked, Bounds};
 
 /// How many of the most recent questions a script can answer.
 const REACH: usize = 12;

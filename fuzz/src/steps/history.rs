@@ -6,10 +6,10 @@ use tidings::wire::{
     Via,
 };
 
-use crate::draft::{PublicationSpec, node};
-use crate::hostile::Harness;
-use crate::peer::key_of;
-use crate::steps::{burst, link, position, signed_at, spec};
+use crate::harness::hostile::Harness;
+use crate::harness::peer::key_of;
+use crate::input::draft::{PublicationSpec, node};
+use crate::steps::common::{burst, link, position, signed_at, spec};
 
 const BEHIND_MS: [u64; 4] = [0, 1, 1_000_000, 1 << 52];
 

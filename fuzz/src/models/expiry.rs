@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidings::{Delivery, Now, PublicationHash};
 
-use crate::draft::Sent;
-use crate::reader::Reader;
+use crate::input::draft::Sent;
+use crate::models::reader::Reader;
 
 #[derive(Debug, Default)]
 pub struct Expiry {

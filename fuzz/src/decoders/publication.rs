@@ -1,8 +1,8 @@
 //! A reference decoder for publications (WIRE.md sections 5 and 6). It checks neither freshness nor
 //! signatures.
 
-use crate::cbor::{Tree, parse, parse_tbs};
-use crate::topic;
+use crate::decoders::cbor::{Tree, parse, parse_tbs};
+use crate::decoders::topic;
 
 /// A publication's decoded fields.
 #[derive(Clone, Debug, PartialEq)]
@@ -43,7 +43,7 @@ pub fn read(
     if key.len() != 32 || !key_form(&key) {
         return Err("bad_key_form");
     }
-    if crate::batch::signed(&tbs, &signature).is_none() {
+    if crate::decoders::batch::signed(&tbs, &signature).is_none() {
         return Err(MALFORMED);
     }
     let Ok(Tree::Map(entries)) = parse_tbs(&tbs) else {

@@ -9,9 +9,9 @@ use tidings::{
     Verification,
 };
 
-use crate::draft::realm;
-use crate::hostile::Subject;
-use crate::peer::{PeerLink, honest};
+use crate::harness::hostile::Subject;
+use crate::harness::peer::{PeerLink, honest};
+use crate::input::draft::realm;
 
 pub const TOPIC: &str = "a/b";
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tidings::wire::{CreditLimits, Frame, Pace};
 
-use crate::peer::LINKS;
+use crate::harness::peer::LINKS;
 
 /// One subscription on one link.
 #[derive(Debug, Default)]

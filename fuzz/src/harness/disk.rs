@@ -5,7 +5,7 @@ use tidings::store::{Entry, Event, MemoryStore, Request};
 use tidings::wire::Publication;
 use tidings::{Now, Station, WallMs};
 
-use crate::draft::realm;
+use crate::input::draft::realm;
 
 /// The bytes before the publication in an entry, in version 1 of the disk log.
 const HEADER_BYTES: usize = 17;

@@ -6,9 +6,9 @@ use tidings::code::{SealPolicy, UnopenedReason};
 use tidings::keyring::KeySelector;
 use tidings::{Delivery, NodeId, Now, PublicationHash};
 
-use crate::draft::Sent;
-use crate::keys::{self, Fault, Given, PREFIXES};
-use crate::reader::Reader;
+use crate::input::draft::Sent;
+use crate::input::keys::{self, Fault, Given, PREFIXES};
+use crate::models::reader::Reader;
 
 /// How long a lookup may take, in µs.
 pub const LOOKUP_US: u64 = 5_000_000;

@@ -1,7 +1,7 @@
 //! A reference decoder for committed positions (WIRE.md section 11).
 
-use crate::cbor::{Tree, parse};
-use crate::topic;
+use crate::decoders::cbor::{Tree, parse};
+use crate::decoders::topic;
 
 /// Publisher, topic, epoch, seq and unreported ranges.
 pub type Lane = (Vec<u8>, String, i64, i64, Vec<(i64, i64)>);

@@ -13,7 +13,7 @@ use tidings::wire::{
 };
 use tidings::{WallMs, topic};
 
-use crate::draft::realm;
+use crate::input::draft::realm;
 
 /// A publication that is no anycast.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidings::{Mode, NodeId, PublicationHash, WallMs, topic};
 
-use crate::draft::{Name, Sent};
+use crate::input::draft::{Name, Sent};
 
 /// A publisher, a topic, an epoch, and the first and the last number.
 pub type Range = (NodeId, String, u64, u64, u64);
@@ -17,7 +17,7 @@ pub struct Reader {
     pub from: Option<NodeId>,
     /// The organisation to look up. An empty name means the realm's members.
     pub source: Option<String>,
-    /// One of [`crate::keys::PREFIXES`].
+    /// One of [`crate::input::keys::PREFIXES`].
     pub group: Option<usize>,
     pub mode: Mode,
     /// Whether it has a subscription of its own on each link, as under `OnFull::Pause`.

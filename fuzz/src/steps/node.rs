@@ -7,10 +7,10 @@ use tidings::wire::{
 };
 use tidings::{RunId, WallMs};
 
-use crate::draft::{PublicationSpec, realm};
-use crate::hostile::Harness;
-use crate::peer::key_of;
-use crate::steps::{FILTERS, burst, link, signed_at, spec};
+use crate::harness::hostile::Harness;
+use crate::harness::peer::key_of;
+use crate::input::draft::{PublicationSpec, realm};
+use crate::steps::common::{FILTERS, burst, link, signed_at, spec};
 
 const MOST: u64 = NUMBER_LIMIT - 1;
 const ITEMS: [u64; 8] = [0, 1, 2, 3, 8, 40, 1 << 32, MOST];

@@ -8,7 +8,7 @@ use tidings::internal::fakes::{FAKE_PROFILE, fake_signer};
 use tidings::wire::{Body, Draft, SKEW_MS, Sealed};
 use tidings::{NodeId, PublicationHash, RealmId, WallMs};
 
-use crate::keys;
+use crate::input::keys;
 
 /// Hashes without a random key, which would make the coverage of an input vary.
 pub type Repeatable = BuildHasherDefault<DefaultHasher>;

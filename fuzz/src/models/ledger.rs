@@ -213,7 +213,7 @@ impl Ledger {
     }
 
     fn run(&mut self, epoch: u64) -> &mut Run {
-        let from_one = self.at_one && epoch > crate::script::MADE_UP;
+        let from_one = self.at_one && epoch > crate::input::script::MADE_UP;
         self.runs.entry(epoch).or_insert_with(|| Run {
             start: from_one.then_some(1),
             ..Run::default()

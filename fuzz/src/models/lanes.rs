@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidings::{Duration, Instant, Mode, NodeId, Now, SequenceId};
 
-use crate::draft::Sent;
-use crate::reader::Reader;
+use crate::input::draft::Sent;
+use crate::models::reader::Reader;
 
 const ORDER_TIMEOUT: Duration = Duration::from_millis(250);
 /// The limit `order_max_buffer` of the target.

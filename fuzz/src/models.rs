@@ -1,0 +1,16 @@
+//! Models of what a client, a station or a lane must do, and the checks that use them.
+
+pub mod accounts;
+pub mod asks;
+pub mod backbone;
+pub mod credit;
+pub mod expiry;
+pub mod kept;
+mod lanes;
+pub mod ledger;
+pub mod mesh;
+pub mod promise;
+pub mod reader;
+pub mod resumes;
+pub mod senders;
+pub mod trust;
