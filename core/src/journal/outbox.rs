@@ -1,8 +1,9 @@
-//! What an outbox in flash writes to its node's journal.
+//! What an outbox writes to its node's journal. One on disk has only the events of its sender.
 
 use super::items::Fact;
+use crate::SequenceId;
 
-/// One event at an outbox. A number is the key of a record.
+/// One event at an outbox. A `u128` is the key of a record.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum OutboxEvent {
@@ -17,6 +18,10 @@ pub enum OutboxEvent {
         /// Whether it has passed any slot with a value.
         has_slots: bool,
     },
+    /// The sender of any outbox has learnt that a station accepted this number.
+    SenderAccepted(SequenceId, u64),
+    /// The sender of any outbox has signed a fact.
+    SenderSigned(Fact),
     /// The outbox asks to store a signature of a fact, after which it may send that.
     Signed(u128, Fact),
     /// The outbox has nothing to do for now.

@@ -28,6 +28,7 @@ mod report;
 #[doc(hidden)]
 pub mod secrets;
 mod settings;
+mod simulation;
 mod store;
 pub mod timeouts;
 

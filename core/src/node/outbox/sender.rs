@@ -177,6 +177,8 @@ impl Sender {
         for settled in client.take_settled_stored(waker) {
             if let Some(topic) = self.topics.get_mut(&settled.row.0) {
                 topic.handle_settled(now.mono, settled, &mut self.pace);
+                #[cfg(feature = "testbed")]
+                topic.record_acceptance(client, settled);
                 self.is_put_off = false;
             }
         }

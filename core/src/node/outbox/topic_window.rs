@@ -180,6 +180,22 @@ impl TopicWindow {
         })
     }
 
+    /// Tells a test's checker if a station has accepted the row that has just settled.
+    #[cfg(feature = "testbed")]
+    pub(super) fn record_acceptance(&self, client: &mut crate::Client, settled: Settled) {
+        if let Some(at) = self.find(settled.row.1, State::Accepted) {
+            let row = &self.slots[at].row;
+            crate::journal::record!(client, {
+                let of = crate::SequenceId {
+                    publisher: client.id(),
+                    topic: self.topic.clone(),
+                    epoch: row.epoch,
+                };
+                Entry::Outbox(OutboxEvent::SenderAccepted(of, row.seq))
+            });
+        }
+    }
+
     /// Takes the results for its rows. `signed` gets each row that may be sent after `commit`.
     pub(super) fn handle_signed(
         &mut self,

@@ -8,6 +8,9 @@
 //! A fact counts as published from when it has its number, so one that has expired in the store
 //! explains its `skipped`. All its signatures are one fact, so a second one that arrives is a
 //! repeat, and a `conflict` between them has no cause.
+//!
+//! Of an outbox on disk, the checker sees only the sender. Its facts count as published once they
+//! are signed, and are owed once a station has accepted them.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -24,6 +27,8 @@ pub(super) struct Outboxes {
     records: BTreeMap<(NodeId, u128), Record>,
     /// The runs whose outbox has facts, or has not read its store yet.
     busy: BTreeSet<Run>,
+    /// The runs whose outbox is in flash, and so reports more exactly than its sender.
+    in_flash: BTreeSet<Run>,
     /// The facts that an empty outbox still owed.
     vanished: Vec<(Moment, FactId)>,
     /// When a node that owed facts has started without its slots.
@@ -45,7 +50,16 @@ impl Outboxes {
         event: OutboxEvent,
     ) {
         match event {
+            OutboxEvent::SenderSigned(_) | OutboxEvent::SenderAccepted(..)
+                if self.in_flash.contains(&run) => {}
+            OutboxEvent::SenderSigned(fact) => _ = facts.publish_stored(at, fact),
+            OutboxEvent::SenderAccepted(of, seq) => {
+                if let Some(id) = facts.numbered(&of, seq, seq).last().map(|it| it.id) {
+                    facts.accept(at, id);
+                }
+            }
             OutboxEvent::Opened { has_slots } => {
+                self.in_flash.insert(run);
                 self.busy.insert(run);
                 // The outbox writes its slots before its first record.
                 if !has_slots && self.owed_by(node).next().is_some() {

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use super::state::is_idle;
 use super::{CALM_MS, Checker};
 use crate::journal::Run;
-use crate::{Endpoint, WallMs};
+use crate::{Client, Endpoint, WallMs};
 
 /// The least time between two samples of a run, in milliseconds.
 const INTERVAL_MS: u64 = 5_000;
@@ -48,9 +48,16 @@ impl Samples {
 }
 
 impl Checker {
-    /// Looks at the endpoint of a run, whose journal must have been read, at the true time `date`.
-    /// `has_outage` says whether an outage goes on that can keep a fact from a reader.
-    pub fn sample(&mut self, run: Run, endpoint: &Endpoint, date: WallMs, has_outage: bool) {
+    /// Looks at the client of a run, whose journal must have been read, at the true time `date`.
+    /// `has_outage` says whether an outage goes on that can keep a fact from a reader. Only an
+    /// `endpoint` shows which readers must store a position.
+    pub fn sample(
+        &mut self,
+        run: Run,
+        (client, endpoint): (&Client, Option<&Endpoint>),
+        date: WallMs,
+        has_outage: bool,
+    ) {
         let record = &mut self.runs[run.0];
         record.seen_at = date;
         if date < record.sample_at || record.is_stopped {
@@ -61,12 +68,13 @@ impl Checker {
             && self.world.revoked(record.node).is_none()
             && (self.world.last_change()).is_none_or(|it| it.saturating_add(CALM_MS) <= date);
         for id in self.readers.open_ids(run) {
-            let is_idle = is_idle(endpoint.client(), id);
+            let is_idle = is_idle(client, id);
             self.readers.update(run, id, |reader| {
                 if is_idle && is_calm && !reader.is_refused {
                     reader.samples.settled.push(date);
                 }
-                let lacks_position = !reader.has_position() && endpoint.filter_of(id).is_some();
+                let lacks_position =
+                    !reader.has_position() && endpoint.is_some_and(|it| it.filter_of(id).is_some());
                 (reader.samples).note_position(date, is_idle && lacks_position);
             });
         }

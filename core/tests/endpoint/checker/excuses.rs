@@ -261,7 +261,9 @@ fn a_node_asks_to_store_a_first_position_once_its_reader_is_accepted() {
         for _ in 0..2 {
             let (run, date) = (record.run, record.date);
             bed.with(desk, |node, _| {
-                record.checker.sample(run, node, date, false)
+                record
+                    .checker
+                    .sample(run, (node.client(), Some(node)), date, false)
             });
             record.wait(30);
         }

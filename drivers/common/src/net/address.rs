@@ -202,11 +202,17 @@ impl StationAddress {
     /// The same address for an endpoint, whose driver resolves the host.
     #[cfg(feature = "files")]
     pub(crate) fn for_endpoint(&self) -> tidings_tls::endpoint::Address {
+        let (host, port) = self.host_and_port();
+        tidings_tls::internal::address(host, port, self.pin.filter(|_| self.secure))
+    }
+
+    /// What to dial, for a program that makes its own connections.
+    #[doc(hidden)]
+    pub fn host_and_port(&self) -> (String, u16) {
         // Only the checked result of a lookup keeps a plain link on this host.
         let name = self.name.clone().filter(|_| self.secure);
         let socket = listen_choice(&self.sockets).map(|it| (it.ip().to_string(), it.port()));
-        let (host, port) = name.or(socket).unwrap_or_default();
-        tidings_tls::internal::address(host, port, self.pin.filter(|_| self.secure))
+        name.or(socket).unwrap_or_default()
     }
 
     /// Whether each connection attempt needs [`look_up`](Self::look_up) first.

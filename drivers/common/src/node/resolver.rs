@@ -15,6 +15,8 @@ use tidings::code::UnopenedReason;
 use tidings::inbound::verdicts::SourceAnswer;
 use tidings::{Answer, KeyPeriods, KeyQuestion, NodeId, Question, RealmId, Source, SourceQuestion};
 
+use crate::simulation::Simulation;
+
 /// The thread's name. Linux keeps 15 bytes.
 const NAME: &str = "tidings-answers";
 /// The most queued questions. One more evicts the oldest.
@@ -103,7 +105,11 @@ impl<T> fmt::Debug for Reply<T> {
 /// The newest question is answered first. Under overload, oldest-first order would miss every
 /// deadline.
 #[derive(Clone)]
-pub struct ResolverThread(Arc<Queue>);
+pub struct ResolverThread {
+    queue: Arc<Queue>,
+    /// Runs a task in place of the thread.
+    pub(crate) simulation: Option<Arc<dyn Simulation>>,
+}
 
 /// The resolver and its queued questions.
 struct Queue {
@@ -124,10 +130,14 @@ struct Jobs {
 impl ResolverThread {
     /// Wraps a resolver. The thread starts with the first question.
     pub fn new(resolver: impl Resolver + 'static) -> Self {
-        Self(Arc::new(Queue {
+        let queue = Arc::new(Queue {
             resolver: Mutex::new(Box::new(resolver)),
             jobs: Mutex::default(),
-        }))
+        });
+        Self {
+            queue,
+            simulation: None,
+        }
     }
 
     /// Queues a question. `back` is called once from any thread, unless the question is evicted as
@@ -165,13 +175,22 @@ impl ResolverThread {
     }
 
     fn push(&self, job: Job) {
-        let mut jobs = lock(&self.0.jobs);
+        let mut jobs = lock(&self.queue.jobs);
         if jobs.waiting.len() >= MAX_QUEUED {
             jobs.waiting.pop_front();
         }
         jobs.waiting.push_back(job);
-        if !jobs.busy {
-            let queue = Arc::downgrade(&self.0);
+        if jobs.busy {
+            return;
+        }
+        let queue = Arc::downgrade(&self.queue);
+        if let Some(simulation) = &self.simulation {
+            jobs.busy = true;
+            simulation.spawn(Box::new(move || {
+                work(&queue);
+                None
+            }));
+        } else {
             let thread = std::thread::Builder::new().name(NAME.to_owned());
             // If spawning fails, the next question tries again.
             jobs.busy = thread.spawn(move || work(&queue)).is_ok();
@@ -257,7 +276,7 @@ mod tests {
                 let (realm, publisher) = (RealmId::of_name("demo"), NodeId::new([1; 32]));
                 resolver.source(realm, Source::Members, publisher, reply);
             }));
-            while n == 0 && !lock(&resolver_thread.0.jobs).waiting.is_empty() {
+            while n == 0 && !lock(&resolver_thread.queue.jobs).waiting.is_empty() {
                 std::thread::yield_now();
             }
         }

@@ -57,6 +57,7 @@ pub use self::wait::{DrainLimit, LASTING, log_unanswered, unreachable};
 pub use self::watching::Watching;
 use crate::files::{FileError, GrantSource};
 use crate::requests::NodeHandle;
+use crate::simulation::TimeSource;
 use crate::{ClientRef, EpochFile, NodeError, StartError, secrets};
 
 /// The longest time between two attempts of a step.
@@ -99,6 +100,8 @@ pub trait Driver: NodeHandle {
 #[derive(Debug, Default)]
 pub struct Context {
     pub(crate) log: Log,
+    /// Times the steps. Its monotonic time may have another origin than the client's.
+    pub(crate) clock: TimeSource,
     /// The realm of every topic, if the configuration names one.
     pub(crate) realm: Option<RealmId>,
     /// Caches the name and the id of the first realm in use. Most nodes use only one, and so need

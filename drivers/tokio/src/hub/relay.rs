@@ -58,6 +58,7 @@ pub(super) async fn run<T: Payload>(
                 // Acks keep flowing upstream while the destination is full.
                 let answer = loop {
                     tokio::select! {
+                        biased;
                         answer = &mut send => break answer,
                         Some(Ok(done)) = open.join_next() => settle(&source, &progress, done),
                     }

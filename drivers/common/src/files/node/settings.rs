@@ -231,7 +231,8 @@ impl NodeConfig {
             ));
         }
         crate::secrets::check(&folder.to_string_lossy()).map_err(FileError::new)?;
-        Outbox::open(folder, settings.node_id(), self.outbox_bytes, self.tally).map(Some)
+        let (id, clock) = (settings.node_id(), settings.context.clock.clone());
+        Outbox::open(folder, id, self.outbox_bytes, self.tally, clock).map(Some)
     }
 
     /// The key file and its epoch file. A temporary key has neither.

@@ -116,7 +116,7 @@ pub fn service_accepted(
         } else {
             timeouts::STATION
         };
-        let is_over = node.is_closed() || wait.elapsed() >= limit;
+        let is_over = node.is_closed() || wait.elapsed(node.context()) >= limit;
         (accepted.is_some() || is_over).then(|| service.status())
     }
 }

@@ -57,11 +57,14 @@ fn drain_until(
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
     let outbox = node.context().outbox.as_ref();
     let mut drain = outbox.map(|outbox| outbox.drain(node, limit, chosen));
-    let (mut flush, mut wait) = (drain.is_none().then(|| flush(node)), Wait::started());
+    let (mut flush, mut wait) = (
+        drain.is_none().then(|| flush(node)),
+        Wait::started(node.context()),
+    );
     move || match (&mut drain, &mut flush) {
         (Some(drain), _) => drain(),
         (None, flush) => flush.as_mut()?().or_else(|| {
-            (wait.elapsed() >= limit.total).then(|| {
+            (wait.elapsed(node.context()) >= limit.total).then(|| {
                 let reason = wait::unreachable(node).map(|error| error.to_string());
                 Err(NodeError::NotDrained {
                     waiting: node.poll_client(|client, _| client.status().unsettled) as u64,
@@ -85,13 +88,13 @@ pub fn finish(
     };
     let outbox = node.context().outbox.as_ref();
     let mut drain = outbox.map(|outbox| outbox.drain(node, limit, Chosen::ByDefault));
-    let (mut wait, mut rest) = (Wait::started(), None);
+    let (mut wait, mut rest) = (Wait::started(node.context()), None);
     move || {
         if let Some(step) = &mut drain {
             log_what_is_left(node.context().log, step()?);
         }
         drain = None;
-        let left = within.map(|within| within.saturating_sub(wait.elapsed()));
+        let left = within.map(|within| within.saturating_sub(wait.elapsed(node.context())));
         rest.get_or_insert_with(|| leave_within(node, left))()
     }
 }
@@ -119,13 +122,13 @@ fn leave_within(
     node: &impl Driver,
     within: Option<Duration>,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
-    let (mut flush, mut wait, mut flushed) = (flush(node), Wait::started(), None);
+    let (mut flush, mut wait, mut flushed) = (flush(node), Wait::started(node.context()), None);
     move || {
         let is_over = match within {
-            Some(within) => wait.elapsed() >= within,
-            None => {
-                node.poll_client(|client, now| is_finish_over(client, now.mono, wait.elapsed()))
-            }
+            Some(within) => wait.elapsed(node.context()) >= within,
+            None => node.poll_client(|client, now| {
+                is_finish_over(client, now.mono, wait.elapsed(node.context()))
+            }),
         };
         if flushed.is_none() {
             flushed = Some(flush().or_else(|| is_over.then_some(Ok(())))?);

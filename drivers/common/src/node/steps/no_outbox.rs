@@ -11,6 +11,7 @@ use tidings::{NodeId, Publish};
 use super::wait::{Chosen, DrainLimit};
 use super::{Driver, Log};
 use crate::files::FileError;
+use crate::simulation::TimeSource;
 use crate::{ClientRef, EpochFile, NodeError};
 
 #[derive(Debug)]
@@ -24,6 +25,7 @@ impl Outbox {
         _: NodeId,
         _: u64,
         _: Option<Duration>,
+        _: TimeSource,
     ) -> Result<Self, FileError> {
         let text = "cannot use node.outbox: this program lacks it. enable the feature `outbox` of \
             its tidings driver";

@@ -22,7 +22,7 @@ mod worker;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tidings::{NodeId, Publish, Refusal, outbox};
 
@@ -31,9 +31,9 @@ pub use self::files::{after_fork, before_fork};
 use self::host::Host;
 use self::shared::Shared;
 use super::check_keys;
-use super::wait::Wait;
 use super::{Log, Subject};
 use crate::files::FileError;
+use crate::simulation::TimeSource;
 use crate::store::outbox_store::{Appended, Cause, Entry, Folder, OutboxStore};
 pub use crate::store::outbox_store::{Status, TopicStatus};
 use crate::{ClientRef, EpochFile, NodeError};
@@ -69,10 +69,11 @@ impl Outbox {
         node: NodeId,
         limit: u64,
         tally: Option<Duration>,
+        clock: TimeSource,
     ) -> Result<Self, FileError> {
         let (files, totals, loss) = Files::open(Folder::new(folder), Some(node))?;
         let outbox = Self {
-            shared: Arc::new(Shared::new(files)),
+            shared: Arc::new(Shared::new(files, clock)),
             limit,
             reported: totals.set_aside.into(),
             loss,
@@ -116,10 +117,13 @@ impl Outbox {
         epochs: Option<&EpochFile>,
         request: Publish,
     ) -> impl FnMut() -> Option<Result<(), NodeError>> {
-        let (request, mut wait) = (request.covering_group(), Wait::default());
+        let (request, mut locked_at) = (request.covering_group(), None);
         move || match self.try_append(node, epochs, &request) {
-            Ok(Attempt::Locked) if wait.elapsed() < LOCK_PATIENCE => None,
-            Ok(Attempt::Locked) => Some(Err(self.error(&Cause::InUse))),
+            Ok(Attempt::Locked) => {
+                // The lock's holder runs in real time, even if this node is simulated.
+                let waited = locked_at.get_or_insert_with(Instant::now).elapsed();
+                (waited >= LOCK_PATIENCE).then(|| Err(self.error(&Cause::InUse)))
+            }
             Ok(Attempt::Stored) => Some(Ok(())),
             Err(error) => Some(Err(error)),
         }
@@ -144,8 +148,7 @@ impl Outbox {
         };
         loop {
             let append = |store: &mut OutboxStore| {
-                let (was_bursting, may_burst) =
-                    (store.is_bursting(), self.shared.files.may_burst());
+                let (was_bursting, may_burst) = (store.is_bursting(), self.shared.may_burst());
                 let appended = store.append(&entry, self.limit, may_burst);
                 if matches!(appended, Ok(Appended::Stored)) {
                     self.shared.handle_appended();

@@ -18,6 +18,7 @@ use tidings::{Client, Delivery, Item, Notice, SubscriptionId};
 
 use super::position::PositionSaver;
 use super::{Driver, Log, Subject};
+use crate::simulation::TimeSource;
 use crate::{ClientRef, NodeError, WaitError};
 
 /// A reader's rules and its position file. Drop it before its subscription, from which the last
@@ -30,6 +31,7 @@ pub struct Reading {
     pub(super) client: ClientRef,
     pub(super) filter: String,
     pub(super) log: Log,
+    pub(super) clock: TimeSource,
 }
 
 impl Reading {

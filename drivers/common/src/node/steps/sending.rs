@@ -72,10 +72,10 @@ pub fn enqueue<N: Driver>(
 pub fn outcome(
     node: &impl Driver,
 ) -> impl FnMut(Option<Outcome>) -> Option<Result<Accepted, NodeError>> {
-    let mut wait = Wait::started();
+    let mut wait = Wait::started(node.context());
     move |outcome| {
         if outcome.is_none() {
-            wait.log_if_lasting(|| wait::log_unanswered(node));
+            wait.log_if_lasting(node.context(), || wait::log_unanswered(node));
         }
         Some(outcome?.accepted().map_err(NodeError::NotAccepted))
     }
@@ -204,7 +204,8 @@ pub(super) fn offer<const STORES_EPOCHS: bool, T>(
                 Some(epoch_error(node, epoch_file::<STORES_EPOCHS>(node), reason))
             }
             Some(Lack::Room(limit)) if !node.is_closed() => {
-                let is_over = for_room.is_over(limit, || wait::log_stations(node, limit));
+                let is_over =
+                    for_room.is_over(node.context(), limit, || wait::log_stations(node, limit));
                 is_over.then(|| wait::unreachable(node).unwrap_or(NodeError::Refused(reason)))
             }
             _ => Some(NodeError::Refused(reason)),
@@ -280,14 +281,14 @@ impl KeyWait {
         if let Err(error) = check_keys(context) {
             return Some(error);
         }
-        let waited = self.wait.elapsed();
+        let waited = self.wait.elapsed(context);
         let checked = node.lock_client(|it| self.rules.check(it, group, failed, waited, limit));
         let refusal = match checked {
             Ok(refusal) => refusal?,
             Err(refusal) => return Some(key_error(node, refusal)),
         };
         let log = || log_key_wait(node, refusal, limit);
-        let is_over = node.is_closed() || self.wait.is_over(limit, log);
+        let is_over = node.is_closed() || self.wait.is_over(context, limit, log);
         is_over.then(|| key_error(node, refusal))
     }
 }
@@ -323,7 +324,7 @@ pub fn flush(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeError>
             return Some(Err(error));
         }
         let Poll::Ready(result) = node.poll_client(|client, _| client.poll_flush(count)) else {
-            wait.log_if_lasting(|| wait::log_unanswered(node));
+            wait.log_if_lasting(node.context(), || wait::log_unanswered(node));
             return node
                 .is_closed()
                 .then_some(Err(NodeError::Refused(Refusal::Closed)));

@@ -29,7 +29,7 @@ use crate::{NodeError, NodeSettings, StationAddress, WaitError};
 /// | The output of `tidings invite --json`, or the path of a file with it | the invitation's key, stations and group |
 /// | A station's address, such as `tcp://127.0.0.1:7400` | a fresh key, and that station |
 /// | A [`NodeConfig`] | what it says, as for a file |
-/// | [`NodeSettings`] | those settings. It resends for five minutes unless they set a time. |
+/// | [`NodeSettings`], or tokio's `NodeBuilder` | those settings. It resends for five minutes unless they set a time. |
 ///
 /// A text is an invitation if it starts with `{`. Otherwise it is an address if it contains `://`
 /// or ends in `:PORT`, and else a path.
@@ -91,6 +91,12 @@ impl Target {
         };
         change(&mut config);
         Ok(config.for_open(extras)?)
+    }
+
+    /// Whether the node belongs to a test bed.
+    #[doc(hidden)]
+    pub fn is_simulated(&self) -> bool {
+        matches!(&self.0, Kind::Settings(settings) if settings.simulation().is_some())
     }
 }
 
@@ -205,7 +211,7 @@ pub fn first_link(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeE
         if node.is_closed() {
             return Some(Err(NodeError::Wait(WaitError::Ended)));
         }
-        let is_over = wait.is_over(limit, || wait::log_stations(node, limit));
+        let is_over = wait.is_over(node.context(), limit, || wait::log_stations(node, limit));
         (is_over || has_wrong_addresses(node)).then_some(Err(error))
     }
 }

@@ -69,7 +69,7 @@ impl<N: Driver> Viewing<N> {
                     // A station that is still connecting may accept the view.
                     let has_all_links =
                         node.lock_client(|client| links_up(client) == client.status().links.len());
-                    (has_all_links || wait.elapsed() >= timeouts::STATION)
+                    (has_all_links || wait.elapsed(node.context()) >= timeouts::STATION)
                         .then_some(NodeError::StationRefused(reason))?
                 }
                 (_, Some(Obstacle::Keys(group, reason))) => {
@@ -79,11 +79,11 @@ impl<N: Driver> Viewing<N> {
                     let reason = obstacle.text();
                     let log =
                         || self.warn(format_args!("waiting for a key or a lookup ({reason})"));
-                    wait.is_over(limit, log)
+                    wait.is_over(node.context(), limit, log)
                         .then_some(NodeError::Delayed(reason))?
                 }
                 (Status::Offline, None) => wait
-                    .is_over(limit, || wait::log_stations(node, limit))
+                    .is_over(node.context(), limit, || wait::log_stations(node, limit))
                     .then(|| wait::unanswered(node))?,
                 _ => return None,
             };

@@ -57,7 +57,9 @@ impl<N: Driver> Watching<N> {
                 _ if node.is_closed() => NodeError::Wait(WaitError::Ended),
                 (Status::Live, _) => return Some(Ok(())),
                 (Status::Refused, Some(obstacle)) => NodeError::NoPresence(obstacle),
-                _ if !wait.is_over(limit, || wait::log_stations(node, limit)) => return None,
+                _ if !wait.is_over(node.context(), limit, || wait::log_stations(node, limit)) => {
+                    return None;
+                }
                 _ => obstacle.map_or_else(|| wait::unanswered(node), NodeError::NoPresence),
             };
             Some(Err(error))

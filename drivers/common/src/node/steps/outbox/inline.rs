@@ -152,8 +152,9 @@ impl Outbox {
             total: Duration::MAX,
             stalled: STALLED,
         };
+        let now = self.store.shared.clock.mono();
         self.drain
-            .get_or_insert_with(|| Drain::new(limit, Chosen::ByDefault));
+            .get_or_insert_with(|| Drain::new(limit, Chosen::ByDefault, now));
         self.next_turn = Instant::ORIGIN;
     }
 

@@ -1,0 +1,3 @@
+//! Tests of tokio nodes on the test bed, in virtual time.
+
+mod orders;
