@@ -387,7 +387,11 @@ impl Endpoint {
                         return Step::Settled(id, result);
                     }
                 }
-                Next::Idle if self.is_ready_to_close(now) => self.close(now),
+                Next::Idle if self.is_ready_to_close(now) => {
+                    let is_complete = !self.sending.has_sent();
+                    self.client_mut().end_finish(now, is_complete);
+                    self.close(now);
+                }
                 Next::Idle if self.links.have_ended() && self.positions.is_empty() => {
                     return Step::Finished;
                 }

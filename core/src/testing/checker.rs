@@ -149,7 +149,7 @@ impl fmt::Display for Violation {
             8 => "a notice of loss has a cause",
             9 => "submissions keep their order, and their results are true",
             10 => "a node that is no member is refused",
-            _ => "a call runs once, and its result is true",
+            _ => "a call runs once, its result is true, and its reply arrives",
         };
         write!(f, "rule {} ({rule}) is broken: {}", self.rule, self.text)
     }

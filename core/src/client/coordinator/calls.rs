@@ -165,9 +165,11 @@ impl Client {
     ) -> Result<(), CallError> {
         self.advance_clock(now);
         self.check_open().or(Err(CallError::Closed))?;
-        if result.map_or_else(str::len, <[u8]>::len) > MAX_BODY {
+        let len = result.map_or_else(str::len, <[u8]>::len);
+        if len > MAX_BODY {
             return Err(CallError::TooLarge);
         }
+        record!(self, Entry::Call(CallEntry::Offered(request, len)));
         if !self.calls.is_connected() {
             return Err(CallError::NoStation);
         }
@@ -204,6 +206,14 @@ impl Client {
                 .close(now.mono, Address::Requests(realm));
         }
         self.update_calls();
+    }
+
+    /// Ends the wait of `finish`, which `is_complete` unless its time has run out.
+    pub(crate) fn end_finish(&mut self, now: Now, is_complete: bool) {
+        self.advance_clock(now);
+        if is_complete && !self.closed {
+            record!(self, Entry::Call(CallEntry::Finished));
+        }
     }
 
     /// Handles a frame if its id belongs to a mailbox or a call message, and returns whether it
@@ -286,6 +296,7 @@ impl Client {
             self.calls
                 .sender
                 .add_link(link, (peer.max_frame as usize).saturating_sub(MAX_HEAD));
+            record!(self, self.link_entry(link));
             self.distribution.renew_soon(self.now.mono);
             self.groups.handle_new_link(self.now, &mut self.actions);
             self.run_pulls();
@@ -294,6 +305,7 @@ impl Client {
     }
 
     pub(super) fn remove_call_link(&mut self, link: LinkId) {
+        record!(self, Entry::Call(CallEntry::Unlinked(link)));
         self.calls.sender.remove_link(link);
         self.calls.mailboxes.remove_link(link);
         self.groups.conditions.has_link = self.calls.is_connected();
@@ -345,7 +357,6 @@ impl Client {
             caller,
             mailboxes,
             sender,
-            answers_lost,
             ..
         } = &mut self.calls;
         let (now, sink) = (
@@ -371,10 +382,13 @@ impl Client {
             },
         );
         mailboxes.renew_credit(|link| sender.waiting(link), sink);
-        while let Some((question, error)) = sender.poll_failure() {
+        while let Some((question, error)) = self.calls.sender.poll_failure() {
             match question {
-                Some(id) => caller.handle_failure(&id, error),
-                None => *answers_lost += 1,
+                Some(id) => self.calls.caller.handle_failure(&id, error),
+                None => {
+                    record!(self, CallEntry::refused(&error).map(Entry::Call));
+                    self.calls.answers_lost += 1;
+                }
             }
         }
     }

@@ -7,7 +7,7 @@ use crate::call::Message;
 use crate::client::types::Incoming;
 use crate::journal::{CallEntry, Entry, Journal, Label, ServiceEntry, ViewState};
 use crate::latest::{Change, View, ViewId};
-use crate::{Action, ClientConfig, Now, SubscriptionId, WallMs};
+use crate::{Action, ClientConfig, LinkId, Now, SubscriptionId, WallMs};
 
 /// The journal of a new client, which begins with its limits.
 pub(super) fn begin(now: Now, config: &ClientConfig) -> Journal {
@@ -63,6 +63,11 @@ impl Client {
             from: self.links.connections.remote_id(incoming.origin.link),
             cache_ttl_ms: self.config.limits.sources.cache_ttl_ms,
         })
+    }
+
+    pub(super) fn link_entry(&self, link: LinkId) -> Option<Entry> {
+        let station = self.links.connections.remote_id(link)?;
+        Some(Entry::Call(CallEntry::Linked(link, station)))
     }
 
     /// The entry for a message that answers a request with a new key.

@@ -29,6 +29,11 @@ pub fn is_finish_over(client: &Client, now: Instant, waited: Duration) -> bool {
     waited >= FINISH && !is_advancing(client, now)
 }
 
+/// Ends the wait of `finish`, which `is_complete` unless its time has run out.
+pub fn end_finish(client: &mut Client, now: Now, is_complete: bool) {
+    client.end_finish(now, is_complete);
+}
+
 /// Whether a subscription has no item left but `Ended`, after which its position is gone.
 pub fn is_drained(client: &Client, id: SubscriptionId) -> bool {
     client.is_drained(id)

@@ -1,18 +1,22 @@
-//! Rule 11: a procedure gets a request once, and a result says truly whether it has run.
+//! Rule 11: a procedure gets a request once, a result says truly whether it has run, and a reply
+//! that is given in time arrives. `replies` judges that last part.
 //!
 //! The checker does not rely on the ids in messages. It groups the calls that have one caller, one
 //! target and one body, and compares how many were made with how often a procedure has run. A test
 //! whose calls have different bodies therefore gets a verdict on each of them.
 
+mod replies;
+
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use self::replies::{Reply, Timeline};
 use super::{Checker, Moment, Violation};
-use crate::NodeId;
 use crate::call::{CallError, CallId, RequestId};
 use crate::collections::btree::BTreeMap;
 use crate::journal::{CallEntry, Run};
+use crate::{NodeId, WallMs};
 
 /// A caller, a target and the digest of a body.
 type Key = (NodeId, NodeId, u64);
@@ -26,6 +30,7 @@ pub(super) struct Calls {
     open: BTreeMap<(Run, CallId), (Key, usize)>,
     /// The group of each request without an answer.
     held: BTreeMap<(Run, RequestId), Key>,
+    timelines: BTreeMap<Run, Timeline>,
 }
 
 #[derive(Debug, Default)]
@@ -34,40 +39,66 @@ struct Group {
     /// When a procedure has taken a request.
     taken: Vec<Moment>,
     answers: Vec<CallResult>,
+    /// The first reply to the request that was taken last.
+    reply: Option<Reply>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Call {
-    /// How often the target has asked for the request again, with a new key.
-    rekeyed: usize,
+    run: Run,
+    began: WallMs,
+    deadline: WallMs,
+    /// When the target has asked for the request again, with a new key.
+    rekeyed: Vec<WallMs>,
     result: Option<(Moment, CallResult)>,
 }
 
 impl Calls {
     /// Reads an entry from the journal of `node`.
     pub(super) fn read(&mut self, (run, node): (Run, NodeId), at: Moment, entry: CallEntry) {
+        let timeline = self.timelines.entry(run).or_default();
         match entry {
-            CallEntry::Began(id, target, body) => {
+            CallEntry::Began(id, target, body, timeout) => {
                 let key = (node, target, body);
                 let calls = &mut self.groups.entry(key).or_default().calls;
                 self.open.insert((run, id), (key, calls.len()));
-                calls.push(Call::default());
+                calls.push(Call {
+                    run,
+                    began: at.date,
+                    deadline: at.date.saturating_add(timeout.as_millis() as u64),
+                    rekeyed: Vec::new(),
+                    result: None,
+                });
             }
-            CallEntry::Rekeyed(id) => self.update(run, id, |call| call.rekeyed += 1),
+            CallEntry::Rekeyed(id) => self.update(run, id, |call| call.rekeyed.push(at.date)),
             CallEntry::Ended(id, result) => {
                 self.update(run, id, |call| call.result = Some((at, result)));
                 self.open.remove(&(run, id));
             }
             CallEntry::Taken(id, caller, body) => {
                 let key = (caller, node, body);
-                self.groups.entry(key).or_default().taken.push(at);
+                let group = self.groups.entry(key).or_default();
+                group.taken.push(at);
+                group.reply = None;
                 self.held.insert((run, id), key);
+            }
+            CallEntry::Offered(id, len) => {
+                if let Some(key) = self.held.get(&(run, id)) {
+                    let (group, given) = (self.groups.entry(*key).or_default(), at.date);
+                    let reply = Reply { run, given, len };
+                    group.reply.get_or_insert(reply);
+                    timeline.add_reply(reply, group.calls.iter().map(|it| it.deadline).max());
+                }
             }
             CallEntry::Answered(id, result) => {
                 if let Some(key) = self.held.remove(&(run, id)) {
                     self.groups.entry(key).or_default().answers.push(result);
                 }
             }
+            CallEntry::Refused => timeline.refusals.push(at.date),
+            CallEntry::Linked(id, station) => timeline.add_link(at.date, id, station),
+            CallEntry::Unlinked(id) => timeline.end_link(at.date, id),
+            CallEntry::Finished => _ = timeline.finished.get_or_insert(at.date),
         }
     }
 
@@ -97,6 +128,7 @@ pub(super) fn check(checker: &Checker) -> Vec<Violation> {
             .check_requests()
             .into_iter()
             .chain(group.check_results())
+            .chain(replies::check(checker, group))
         {
             let (from, to) = (world.name(*caller), world.name(*target));
             found.push(Violation {
@@ -119,7 +151,7 @@ impl Group {
     fn check_requests(&self) -> Option<(Moment, String)> {
         // calls.md: a procedure can run twice if the target has lost the key of the request, or if
         // two processes serve under one node key. Either way, the caller is sent a new key.
-        let may_run = |call: &Call| call.rekeyed + usize::from(call.denial().is_none());
+        let may_run = |call: &Call| call.rekeyed.len() + usize::from(call.denial().is_none());
         let allowed: usize = self.calls.iter().map(may_run).sum();
         let at = *self.taken.get(allowed)?;
         let text = match self.calls.iter().find_map(Call::denial) {

@@ -1,6 +1,7 @@
 //! What only the test knows: the stations, the members of the realm, and the faults.
 
 mod clocks;
+mod paths;
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -8,6 +9,7 @@ use alloc::vec::Vec;
 use core::fmt::Write;
 
 use self::clocks::Errors;
+use self::paths::Reach;
 use super::facts::Known;
 use crate::journal::Fact;
 use crate::{
@@ -52,6 +54,8 @@ struct FaultRecord {
     text: String,
     from: WallMs,
     to: Option<WallMs>,
+    /// `None` if the fault may affect any host.
+    reach: Option<Reach>,
 }
 
 #[derive(Debug)]
@@ -157,6 +161,7 @@ impl World {
             text,
             from: date,
             to: None,
+            reach: None,
         });
         FaultId(self.faults.len() - 1)
     }

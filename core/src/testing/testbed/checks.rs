@@ -199,6 +199,7 @@ impl Testbed {
     pub(super) fn add_fault(&mut self, fault: Fault, host: Host, text: &str) {
         let (time, text) = (self.network.time(), format!("{} {text}", self.name(host)));
         self.network.watch.add_fault(time, fault, text);
+        self.confine((host, None), None);
     }
 
     pub(super) fn add_restart(&mut self, fault: Fault, host: Host, text: &str) {
@@ -209,6 +210,7 @@ impl Testbed {
     pub(super) fn begin_outage(&mut self, outage: Outage, host: Host, text: &str) {
         let (time, text) = (self.network.time(), format!("{} {text}", self.name(host)));
         self.network.watch.begin_outage(time, outage, text);
+        self.confine((host, None), None);
     }
 
     /// Without a `delay`, the links are cut.
@@ -225,6 +227,13 @@ impl Testbed {
         };
         let other = other.map_or_else(|| "all others".into(), |other| self.name(other));
         self.begin_outage(outage, host, &format!("{effect} {other}"));
+        self.confine(links.hosts(), delay);
+    }
+
+    /// Says which hosts the latest fault affects.
+    fn confine(&mut self, (host, other): (Host, Option<Host>), delay: Option<Duration>) {
+        let hosts = (self.id(host), other.map(|it| self.id(it)));
+        self.network.watch.checker.world.confine(hosts, delay);
     }
 
     pub(super) fn end_outages(&mut self, has_ended: &dyn Fn(Outage) -> bool) {

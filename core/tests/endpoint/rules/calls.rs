@@ -1,26 +1,29 @@
 use tidings::call::{Call, CallError, CallId, RequestId};
 use tidings::internal::checker::{CallEntry, Entry};
 use tidings::testbed::Testbed;
+use tidings::{Duration, LinkId};
 
 use super::{Scene, assert_says, id, realm};
 
 const BODY: u64 = 7;
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The ids of a call and of its request, which only a client can make.
-fn ids() -> (CallId, RequestId) {
+/// The ids of a call, its request and a link, which only a client can make.
+fn ids() -> (CallId, RequestId, LinkId) {
     let mut bed = Testbed::open();
     let (pump, desk) = (bed.add_node(), bed.add_node());
     let service = bed.with(pump, |node, now| node.serve(now, realm(), "open"));
     let call = Call::new(realm(), bed.id(pump), "open", "valve");
     let call = bed.with(desk, |node, now| node.call(now, &call));
     let request = bed.with(pump, |node, _| node.poll_request(service.unwrap()));
-    (call.unwrap(), request.unwrap().id)
+    let link = bed.with(pump, |node, _| node.client().status().links[0].link);
+    (call.unwrap(), request.unwrap().id, link.unwrap())
 }
 
 /// The desk makes one call, and the pump answers each request that it takes with the body 1.
 fn verdict(taken: usize, rekeyed: usize, result: Result<u64, CallError>) -> String {
-    let (mut site, (call, request)) = (Scene::new(), ids());
-    let began = CallEntry::Began(call, id("pump"), BODY);
+    let (mut site, (call, request, _)) = (Scene::new(), ids());
+    let began = CallEntry::Began(call, id("pump"), BODY, TIMEOUT);
     site.write(site.desk, 0, [Entry::Call(began)]);
     for _ in 0..taken {
         let taken = CallEntry::Taken(request, id("desk"), BODY);
@@ -59,4 +62,68 @@ fn a_result_that_means_not_run_is_true() {
 fn a_reply_is_one_that_the_procedure_has_given() {
     assert_says(&verdict(1, 0, Ok(2)), "has not given");
     assert_says(&verdict(0, 0, Ok(1)), "has not given");
+}
+
+/// Both nodes are linked, the pump replies after a second, and the call times out all the same.
+/// `then` adds what has happened in between.
+fn is_timeout_reported(then: impl FnOnce(&mut Scene, LinkId)) -> bool {
+    let (mut site, (call, request, link)) = (Scene::new(), ids());
+    let linked = CallEntry::Linked(link, id("station"));
+    let began = CallEntry::Began(call, id("pump"), BODY, TIMEOUT);
+    site.write(site.desk, 0, [linked.clone(), began].map(Entry::Call));
+    let taken = CallEntry::Taken(request, id("desk"), BODY);
+    site.write(
+        site.pump,
+        1,
+        [linked, taken, CallEntry::Offered(request, 8)].map(Entry::Call),
+    );
+    then(&mut site, link);
+    let ended = CallEntry::Ended(call, Err(CallError::TimedOut));
+    site.write(site.desk, 30, [Entry::Call(ended)]);
+    site.verdict(11).contains("although its procedure replied")
+}
+
+#[test]
+fn a_reply_is_owed_if_its_service_has_a_link_well_before_the_deadline() {
+    for (back_at, is_owed) in [(3, true), (28, false)] {
+        let is_reported = is_timeout_reported(|site, link| {
+            site.write(site.pump, 1, [Entry::Call(CallEntry::Unlinked(link))]);
+            site.write(
+                site.pump,
+                back_at,
+                [Entry::Call(CallEntry::Linked(link, id("station")))],
+            );
+        });
+        assert_eq!(is_reported, is_owed);
+    }
+}
+
+#[test]
+fn a_close_or_a_crash_excuses_a_reply_but_a_finish_does_not() {
+    assert!(!is_timeout_reported(|site, _| site
+        .checker
+        .stop_run(site.pump)));
+    for finishes in [false, true] {
+        let is_reported = is_timeout_reported(|site, link| {
+            site.write(
+                site.pump,
+                1,
+                finishes.then_some(Entry::Call(CallEntry::Finished)),
+            );
+            site.write(site.pump, 1, [Entry::Call(CallEntry::Unlinked(link))]);
+        });
+        assert_eq!(is_reported, finishes);
+    }
+}
+
+#[test]
+fn a_reply_is_not_owed_after_a_refusal_or_to_a_caller_whose_link_has_failed() {
+    assert!(is_timeout_reported(|_, _| {}));
+    assert!(!is_timeout_reported(|site, _| site.outage(1, 40)));
+    assert!(!is_timeout_reported(|site, link| {
+        site.write(site.desk, 1, [Entry::Call(CallEntry::Unlinked(link))]);
+    }));
+    assert!(!is_timeout_reported(|site, _| {
+        site.write(site.pump, 2, [Entry::Call(CallEntry::Refused)]);
+    }));
 }

@@ -13,7 +13,7 @@
 
 use std::time::Duration;
 
-use tidings::internal::node::is_finish_over;
+use tidings::internal::node::{end_finish, is_finish_over};
 
 use super::sending::flush;
 use super::wait::{self, Chosen, DrainLimit, Wait};
@@ -135,6 +135,8 @@ fn leave_within(
         }
         let outbox = node.context().outbox.as_ref();
         // Hold the result back until the outbox's worker has ended, or the time is up.
-        flushed.take_if(|_| outbox.is_none_or(|outbox| outbox.stop()) || is_over)
+        let result = flushed.take_if(|_| outbox.is_none_or(|outbox| outbox.stop()) || is_over)?;
+        node.poll_client(|client, now| end_finish(client, now, !is_over));
+        Some(result)
     }
 }
