@@ -6,35 +6,63 @@
 //!
 //! `caller` and `responder` are the two ends of a call, and `keys` has the responder's decryption
 //! keys. `sender` publishes the messages of both ends, and `mailboxes` subscribes to them.
-//! `coordinator/calls.rs` passes values between these parts.
+//! `replies` keeps the application's replies until a station has them. `coordinator/calls.rs` and
+//! `coordinator/serving.rs` pass values between these parts.
 
 mod caller;
 mod keys;
 mod mailboxes;
+mod replies;
 mod responder;
 mod sender;
 mod types;
 
+use alloc::vec::Vec;
+
 use self::caller::Caller;
 pub(super) use self::mailboxes::{Address, Mailboxes};
+use self::replies::Replies;
+pub(super) use self::replies::is_refusal;
 pub(super) use self::responder::{Received, Responder};
 use self::sender::Sender;
-pub(super) use self::types::{FrameSink, MAX_OPEN};
-use crate::{Instant, MemoryReport};
+pub(super) use self::types::{Envelope, FrameSink, Kind, MAX_OPEN};
+use crate::{ClientLimits, Instant, LinkId, MemoryReport, Now};
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Calls {
     pub(super) caller: Caller,
     pub(super) responder: Responder,
     pub(super) mailboxes: Mailboxes,
     pub(super) sender: Sender,
+    pub(super) replies: Replies,
+    /// Whether `finish` has stopped waiting, so that a further reply would be lost.
+    pub(super) is_finished: bool,
+    /// The links at the end of the last sleep, each with its `sent_after` at that time. That value
+    /// changes when the station answers the next probe.
+    pub(super) links_at_wake: Vec<(LinkId, Now)>,
     /// The earliest deadline of the parts. `update_calls` computes it.
     pub(super) deadline: Option<Instant>,
-    /// The copies of answers that did not reach their caller.
+    /// The copies of answers that did not reach their caller. Those of a kept reply count only if
+    /// they are refused.
     pub(super) answers_lost: u64,
 }
 
 impl Calls {
+    /// For a client with this many configured stations.
+    pub(super) fn new(limits: &ClientLimits, stations: usize) -> Self {
+        Self {
+            caller: Caller::default(),
+            responder: Responder::default(),
+            mailboxes: Mailboxes::default(),
+            sender: Sender::default(),
+            replies: Replies::new(limits, stations),
+            is_finished: false,
+            links_at_wake: Vec::new(),
+            deadline: None,
+            answers_lost: 0,
+        }
+    }
+
     pub(super) fn is_connected(&self) -> bool {
         self.sender.is_connected()
     }
@@ -43,7 +71,8 @@ impl Calls {
         let bytes = self.caller.memory()
             + self.responder.memory()
             + self.mailboxes.memory()
-            + self.sender.memory();
+            + self.sender.memory()
+            + self.replies.memory();
         report.add(
             "calls",
             self.caller.len() + self.responder.len(),

@@ -278,6 +278,10 @@ impl Publishing {
         Ok(())
     }
 
+    pub(super) fn awaits_outcome(&self, ticket: Ticket) -> bool {
+        (self.unsettled.get(ticket)).is_some_and(|it| it.audience != Audience::Nobody)
+    }
+
     pub(super) fn settle_all(&mut self, cx: &mut SendContext<'_>) {
         for ticket in self.unsettled.handles() {
             self.settle(cx, ticket);

@@ -295,11 +295,19 @@ impl Endpoint {
     /// Waits for the result of every submission, and then [closes](Self::close) the node. Keep
     /// polling until [`Step::Finished`].
     ///
+    /// The node also [stops serving](Self::stop_serving), and waits for each reply that is given
+    /// before it closes. It does not wait for a request that you still hold. The counter
+    /// `call_answers_lost` of its status includes the replies that no station has answered. A
+    /// hosted distributor serves until the node closes.
+    ///
     /// Once every submission has its keys and its room, the node waits 60 s for the stations, and
     /// longer while bytes advance.
     pub fn finish(&mut self, now: Now) {
         if !self.links.pump.is_closed() {
             self.finishing.get_or_insert(now.mono);
+            for service in self.client().application_services() {
+                self.stop_serving(now, service);
+            }
         }
     }
 
@@ -388,7 +396,7 @@ impl Endpoint {
                     }
                 }
                 Next::Idle if self.is_ready_to_close(now) => {
-                    let is_complete = !self.sending.has_sent();
+                    let is_complete = !self.awaits_stations();
                     self.client_mut().end_finish(now, is_complete);
                     self.close(now);
                 }
@@ -526,6 +534,10 @@ impl Endpoint {
             return false;
         };
         let waited = now.mono.saturating_since(since);
-        !self.sending.has_sent() || is_finish_over(self.client(), now.mono, waited)
+        !self.awaits_stations() || is_finish_over(self.client(), now.mono, waited)
+    }
+
+    fn awaits_stations(&self) -> bool {
+        self.sending.has_sent() || self.client().has_open_replies()
     }
 }

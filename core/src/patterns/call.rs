@@ -167,7 +167,8 @@ pub enum CallError {
     BadReply,
     /// The timeout is not between 1 ms and [`MAX_TIMEOUT`].
     BadTimeout,
-    /// This node or the target has too many open calls or services.
+    /// This node or the target has too many open calls or services. Or the target has just woken
+    /// from a sleep, and the request was overdue by its clock.
     Busy,
     /// This node has closed, or the handle is no longer valid.
     Closed,

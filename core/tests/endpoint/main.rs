@@ -22,6 +22,7 @@ mod random;
 mod random_faults;
 mod rules;
 mod script;
+mod serving;
 mod sleeping;
 mod valve;
 mod waiting;

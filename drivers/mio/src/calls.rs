@@ -63,10 +63,12 @@ pub struct Service(OpenService<Node>);
 impl Service {
     /// Waits for the next request. Returns `None` if the timeout expires or the node has closed.
     pub fn next(&self, within: Duration) -> Option<IncomingCall> {
-        let request = self
-            .0
-            .node()
-            .next(within, |client| self.0.poll_request(client));
+        let shared = self.0.node().shared();
+        let request = shared.wait(&shared.changed, within, |state| {
+            let now = state.driver.connections.now();
+            let request = state.client(|client| self.0.next_request(client, now));
+            (request.is_some() || state.ended).then_some(request)
+        })?;
         Some(self.0.incoming(request?))
     }
 

@@ -76,10 +76,12 @@ impl Node {
     }
 
     pub(crate) fn send_request(&self, request: Publish) -> Result<Accepted, NodeError> {
+        let send = steps::begin_send(self);
         if steps::uses_outbox(self, &request) {
             return self.until(steps::store(self, request));
         }
         let pending = self.enqueue(request)?;
+        send.handle_taken(pending.ticket());
         let mut step = steps::outcome(self);
         loop {
             if let Some(result) = step(pending.wait_for(LASTING)) {
@@ -140,6 +142,11 @@ impl Node {
     }
 
     /// Flushes for up to a minute, or for longer while a slow link advances, and closes the node.
+    ///
+    /// The node stops serving at once, and the callers of unread requests get `NoResponder`. It
+    /// waits for each reply that is given before it closes, and logs how many no station has
+    /// answered. It does not wait for a request that you still hold, so answer those first. It also
+    /// waits for each earlier [`send`](Self::send), whose thread alone gets the outcome.
     ///
     /// It first drains an outbox while connecting, pulling a key or sending makes progress. What is
     /// left is logged, and waits for the next run.

@@ -6,6 +6,7 @@
 pub mod abandoned;
 pub mod creditless;
 mod extended_driver;
+pub mod finishing;
 pub mod idle;
 pub mod shortcuts;
 #[cfg(target_os = "linux")]

@@ -1,6 +1,7 @@
 //! Async request and reply between nodes: calling a procedure, serving one, and starting the
 //! distributor of group keys, which is such a service.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_core::Stream;
@@ -16,14 +17,18 @@ use crate::{Distributor, DistributorError, IncomingCall, Node, RemovedFile};
 /// # Calls between nodes
 impl Node {
     /// Calls a procedure of another node and waits for the reply. Dropping the future abandons the
-    /// call. It does not wait for a link: see [`Node::connected`].
+    /// call. It does not wait for a link: see [`Node::connected`]. A call that fails at once takes
+    /// a millisecond, so that a loop of retries lets the node reconnect.
     ///
     /// # Errors
     /// [`CallError`]. After `TimedOut`, the procedure may have run.
     pub async fn call(&self, call: &Call) -> Result<Vec<u8>, CallError> {
-        let call = OutgoingCall::start(self.client_ref(), call)?;
-        let result = self.next(|client| client.poll_reply(call.id())).await;
-        result.unwrap_or(Err(CallError::Closed))
+        self.fairly(async {
+            let call = OutgoingCall::start(self.client_ref(), call)?;
+            let result = self.next(|client| client.poll_reply(call.id())).await;
+            result.unwrap_or(Err(CallError::Closed))
+        })
+        .await
     }
 
     /// Serves a procedure, and waits until a station passes its calls to this node. Only one
@@ -38,10 +43,16 @@ impl Node {
         procedure: &str,
         within: Duration,
     ) -> Result<Service, CallError> {
-        let service = OpenService::start(self, realm, procedure)?;
-        let accepted = self.next(|client| service.poll_accepted(client));
-        tokio::time::timeout(within, accepted).await.ok();
-        service.status().map(|()| Service(service))
+        self.fairly(async {
+            let service = OpenService::start(self, realm, procedure)?;
+            let accepted = self.next(|client| service.poll_accepted(client));
+            tokio::time::timeout(within, accepted).await.ok();
+            service.status().map(|()| Service {
+                open: service,
+                owes_turn: AtomicBool::new(false),
+            })
+        })
+        .await
     }
 
     /// Hands out an organisation's group keys until the handle is dropped. The node must trust the
@@ -89,13 +100,26 @@ impl Node {
 /// A procedure that a node serves, also after it reconnects. Dropping the handle ends the service.
 #[derive(Debug)]
 #[must_use = "dropping the handle ends the service"]
-pub struct Service(OpenService<Node>);
+pub struct Service {
+    open: OpenService<Node>,
+    /// Whether `next` has returned since it last yielded.
+    owes_turn: AtomicBool,
+}
 
 impl Service {
     /// Waits for the next request. Returns `None` once the node has closed. Cancel safe.
+    ///
+    /// It yields between two requests, so that the node can send the reply to the first.
     pub async fn next(&self) -> Option<IncomingCall> {
-        let request = self.0.node().next(|client| self.0.poll_request(client));
-        Some(self.0.incoming(request.await?))
+        // Tokio's budget would allow 128 requests in a row, however long each of them takes.
+        if self.owes_turn.swap(false, Ordering::Relaxed) {
+            tokio::task::yield_now().await;
+        }
+        let node = self.open.node();
+        let request = node.next(|client| self.open.next_request(client, node.engine().clock.now()));
+        let request = request.await;
+        self.owes_turn.store(true, Ordering::Relaxed);
+        Some(self.open.incoming(request?))
     }
 
     /// Turns the service into a stream of its requests. Dropping the stream ends the service.
@@ -110,6 +134,6 @@ impl Service {
     /// # Errors
     /// `NoStation`, `SubscribeRefused` or `Closed`.
     pub fn status(&self) -> Result<(), CallError> {
-        self.0.status()
+        self.open.status()
     }
 }

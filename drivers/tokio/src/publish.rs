@@ -70,7 +70,10 @@ impl Node {
                     room_queue = None;
                     timeout_at(deadline, self.keys_answered(group)).await
                 }
-                _ => return Err(refused),
+                _ => {
+                    self.pause().await;
+                    return Err(refused);
+                }
             };
             if waited.is_err() {
                 return Err(refused);
@@ -173,6 +176,7 @@ impl Node {
     /// Waits until a publication refused with `WouldBlock` or `GroupPending` can be retried.
     /// Returns at once if there was none. Cancel safe.
     pub async fn ready_to_publish(&self) {
+        tokio::task::consume_budget().await;
         self.engine()
             .next(|host| {
                 let NodeHost {

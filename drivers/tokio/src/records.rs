@@ -21,9 +21,12 @@ impl Node {
     /// # Errors
     /// [`RecordError::Denied`] is a verdict. Every other error means that the answer is unknown.
     pub async fn find_records(&self, query: Query) -> Found {
-        let request = OpenRecordRequest::find(self, query)?;
-        let found = self.next(|client| request.poll(client)).await;
-        found.ok_or(RecordError::Unanswered)?
+        self.fairly(async {
+            let request = OpenRecordRequest::find(self, query)?;
+            let found = self.next(|client| request.poll(client)).await;
+            found.ok_or(RecordError::Unanswered)?
+        })
+        .await
     }
 
     /// Submits a record to every connected station, and returns their answers. Cancel safe.
@@ -31,8 +34,11 @@ impl Node {
     /// # Errors
     /// The record was not sent, or the node closed.
     pub async fn put_record(&self, record: &Record) -> Result<Stored, RecordError> {
-        let request = OpenRecordRequest::put(self, record)?;
-        let stored = self.next(|client| request.poll(client)).await;
-        stored.ok_or(RecordError::Unanswered)
+        self.fairly(async {
+            let request = OpenRecordRequest::put(self, record)?;
+            let stored = self.next(|client| request.poll(client)).await;
+            stored.ok_or(RecordError::Unanswered)
+        })
+        .await
     }
 }

@@ -52,6 +52,8 @@ pub struct ClientLimits {
     /// MiB. One publisher may use a quarter. Notices count against the length of their stream
     /// instead. At the limit, the slowest reader gets `Lagged`. If that frees too little, the fact
     /// is `Dropped { bytes_full }`.
+    ///
+    /// Replies that wait for a link may take a further sixteenth of this, and at most 4 MiB.
     pub held_bytes: usize,
     /// Items in one stream before `on_full` applies. Default 1024. When a gap releases the facts
     /// behind it, a stream of 500 items or more may exceed this for 100 ms.
@@ -185,7 +187,7 @@ impl ClientLimits {
     /// With credit, pulled keys or the built-in resolver, a lane can keep more than
     /// `order_max_buffer` facts. Each further one adds 768 bytes until the lane is empty. The
     /// report omits the buffers of outgoing batches. Up to 11 MiB of them remain for 30 s after a
-    /// burst. A node that makes or serves calls adds the line `calls`: at most 230 MiB, and 140 MiB
+    /// burst. A node that makes or serves calls adds the line `calls`: at most 234 MiB, and 280 MiB
     /// for each link.
     pub fn worst_case_bytes(&self) -> usize {
         // The sizes allow for storage that grows by doubling.

@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 
 use zeroize::Zeroizing;
 
-use super::types::{Envelope, KEY_LIFE, MAX_OPEN, ttl_until};
+use super::types::{Envelope, KEY_LIFE, Kind, MAX_OPEN, ttl_until};
 use crate::base::deadlines::Deadlines;
 use crate::call::{
     self, Call, CallContext, CallError, CallId, Message, MessageId, ReplyKey, Response, Suite,
@@ -180,7 +180,7 @@ impl Caller {
             payload: payload.into(),
             created: now,
             ttl_ms,
-            question: Some(*id),
+            kind: Kind::Question(*id),
         })
     }
 

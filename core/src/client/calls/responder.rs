@@ -8,6 +8,10 @@
 //! The caller gets `NoProcedure` if no service matches, and `Busy` once `MAX_OPEN` requests are
 //! open.
 //!
+//! A request has its time to live from its arrival, because the caller's clock may be minutes off.
+//! After a sleep, the time of that arrival says nothing. The deadline that the caller has signed
+//! then applies too, and a request that has passed it gets `Busy`.
+//!
 //! Callers take turns: a service reads one request of each in every *round*. A caller with a long
 //! backlog therefore delays another by one request. It cannot take all the room either, because the
 //! others may then use `RESERVED_REQUESTS`.
@@ -17,7 +21,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::keys::{CallKeys, OpenFailure};
-use super::types::{Envelope, MAX_OPEN, ttl_until};
+use super::types::{Envelope, Kind, MAX_OPEN, ttl_until};
 use crate::base::deadlines::Deadlines;
 use crate::call::{
     self, CallContext, CallError, MAX_BODY, MAX_TIMEOUT, Message, MessageId, ReplyKey, Request,
@@ -26,7 +30,7 @@ use crate::call::{
 use crate::collections::arena::Arena;
 use crate::collections::btree::BTreeMap;
 use crate::wire::Publication;
-use crate::{Duration, Entropy, Instant, NodeId, Now, RealmId, soonest, topic};
+use crate::{Duration, Entropy, Instant, NodeId, Now, RealmId, WallMs, soonest, topic};
 
 const MAX_SERVICES: usize = 256;
 /// A caller with more open requests is *heavy*.
@@ -69,7 +73,7 @@ impl ReturnAddress {
             payload: message.encode().into(),
             created: now,
             ttl_ms: ttl_until(now, self.deadline),
-            question: None,
+            kind: Kind::Answer,
         }
     }
 }
@@ -78,9 +82,21 @@ impl ReturnAddress {
 struct OpenRequest {
     to: ReturnAddress,
     key: ReplyKey,
+    /// By the caller's clock.
+    signed_deadline: WallMs,
 }
 
 impl OpenRequest {
+    /// Brings the deadline forward to the signed one. Returns false if that has passed, and then
+    /// leaves the time for a refusal.
+    fn apply_signed_deadline(&mut self, now: Now) -> bool {
+        let Ok(left @ 1..) = u64::try_from(self.signed_deadline.since(now.wall)) else {
+            return false;
+        };
+        self.to.deadline = self.to.deadline.min(now.mono.saturating_add_millis(left));
+        true
+    }
+
     fn reply(self, now: Now, response: Response<'_>, entropy: &mut Entropy) -> Envelope {
         let (id, nonce) = (&self.to.id, &call::draw(entropy));
         let ct = &self.key.seal(nonce, &response.encode());
@@ -145,18 +161,23 @@ impl Responder {
         all.find_map(|(id, own)| (own.realm == realm && own.procedure == procedure).then_some(id))
     }
 
+    pub(in crate::client) fn services(&self) -> Vec<ServiceId> {
+        self.services.handles()
+    }
+
     pub(in crate::client) fn realm(&self, id: ServiceId) -> Option<RealmId> {
         Some(self.services.get(id)?.realm)
     }
 
-    /// Handles a message to the node `target`. `verify` checks its signature.
+    /// Handles a message to the node `target`. `verify` checks its signature, and `may_be_old`
+    /// says whether a request for a service must meet its signed deadline.
     pub(in crate::client) fn handle_message(
         &mut self,
         now: Now,
         target: NodeId,
-        publication: &Publication<'_>,
-        message: Message<'_>,
+        (publication, message): (&Publication<'_>, Message<'_>),
         verify: impl FnOnce() -> bool,
+        may_be_old: impl FnOnce(ServiceId) -> bool,
         entropy: &mut Entropy,
     ) -> Option<Received> {
         let (Message::KeyRequest { id, suite } | Message::Request { id, suite, .. }) = message
@@ -196,7 +217,23 @@ impl Responder {
             };
             match self.keys.open((suite, key_id), &context, enc, ct) {
                 Ok((body, key)) if body.len() <= MAX_BODY => {
-                    return self.accept(now, procedure, OpenRequest { to, key }, body, entropy);
+                    let mut request = OpenRequest {
+                        to,
+                        key,
+                        signed_deadline: deadline,
+                    };
+                    let refusal = match self.find(realm, procedure) {
+                        None => Response::NoProcedure,
+                        Some(service) => {
+                            let is_timely =
+                                !may_be_old(service) || request.apply_signed_deadline(now);
+                            if is_timely && self.has_room_for(caller) {
+                                return self.accept(service, request, body);
+                            }
+                            Response::Busy
+                        }
+                    };
+                    return Some(Received::Answer(request.reply(now, refusal, entropy)));
                 }
                 Ok(_) | Err(OpenFailure::Invalid) => return None,
                 Err(OpenFailure::UnknownKey) => {}
@@ -211,41 +248,27 @@ impl Responder {
 
     fn accept(
         &mut self,
-        now: Now,
-        procedure: &str,
+        service_id: ServiceId,
         request: OpenRequest,
         body: Vec<u8>,
-        entropy: &mut Entropy,
     ) -> Option<Received> {
-        let ReturnAddress {
-            realm,
+        let (caller, deadline) = (request.to.caller, request.to.deadline);
+        let service = self.services.get_mut(service_id)?;
+        let id = self.requests.insert((service_id, request));
+        self.deadlines.insert(deadline, id);
+        let share = self.shares.entry(caller).or_default();
+        let round = share.round.max(self.round) + 1;
+        (share.open, share.round) = (share.open + 1, round);
+        let at = service.unread.partition_point(|(own, _)| *own <= round);
+        let request = Request {
+            id,
             caller,
+            body,
             deadline,
-            ..
-        } = request.to;
-        let refusal = match self.find(realm, procedure) {
-            None => Response::NoProcedure,
-            Some(_) if !self.has_room_for(caller) => Response::Busy,
-            Some(service_id) => {
-                let service = self.services.get_mut(service_id)?;
-                let id = self.requests.insert((service_id, request));
-                self.deadlines.insert(deadline, id);
-                let share = self.shares.entry(caller).or_default();
-                let round = share.round.max(self.round) + 1;
-                (share.open, share.round) = (share.open + 1, round);
-                let at = service.unread.partition_point(|(own, _)| *own <= round);
-                let request = Request {
-                    id,
-                    caller,
-                    body,
-                    deadline,
-                };
-                service.unread.insert(at, (round, request));
-                let announced = core::mem::replace(&mut service.announced, true);
-                return (!announced).then_some(Received::Ready(service_id));
-            }
         };
-        Some(Received::Answer(request.reply(now, refusal, entropy)))
+        service.unread.insert(at, (round, request));
+        let announced = core::mem::replace(&mut service.announced, true);
+        (!announced).then_some(Received::Ready(service_id))
     }
 
     fn has_room_for(&self, caller: NodeId) -> bool {
@@ -273,6 +296,28 @@ impl Responder {
         let (round, request) = request?;
         self.round = self.round.max(round);
         Some(request)
+    }
+
+    /// Applies the signed deadlines of the unread requests. Returns the overdue ones, which no
+    /// service gets any more, and which the coordinator must refuse.
+    pub(in crate::client) fn handle_sleep(&mut self, now: Now) -> Vec<RequestId> {
+        let mut overdue = Vec::new();
+        for (_, service) in self.services.iter_mut() {
+            service.unread.retain_mut(|(_, unread)| {
+                let Some((_, request)) = self.requests.get_mut(unread.id) else {
+                    return false;
+                };
+                if !request.apply_signed_deadline(now) {
+                    overdue.push(unread.id);
+                    return false;
+                }
+                self.deadlines.cancel(Some(unread.deadline), unread.id);
+                unread.deadline = request.to.deadline;
+                self.deadlines.insert(unread.deadline, unread.id);
+                true
+            });
+        }
+        overdue
     }
 
     /// Whether a reply to this request can still be sent.

@@ -5,24 +5,24 @@
 //! signed copy. At most `WINDOW` copies are unanswered on a link, and the others wait here. If a
 //! station refuses a copy because a queue is full, it is sent again with a backoff, up to
 //! `MAX_RETRIES` times. A request for group keys fails instead, because `groups` retries it. A copy
-//! that may have arrived is never sent again.
+//! that may have arrived is never retried.
 //!
 //! A copy fails if `MAX_QUEUED` others wait, if its link ends before it is sent, or if the station
-//! refuses it or has no subscriber. The coordinator takes these failures from `poll_failure`. It
-//! passes those of a *question*, which is a caller's message, to its call, and only counts those of
-//! answers.
+//! refuses it or has no subscriber. The coordinator takes these results from `poll_result`, and
+//! passes each on by the `Kind` of its message. Every copy of a reply has a result, so it also
+//! fails if its link ends before the station's answer.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::task::Poll;
 
-use super::types::{Envelope, FrameSink, MAX_OPEN};
+use super::types::{Envelope, FrameSink, Kind, MAX_OPEN};
 use crate::call::{CallError, MessageId};
 use crate::code::{OutcomeCode, PublishRefusal};
 use crate::collections::btree::BTreeMap;
 use crate::crypto::Signer;
 use crate::wire::{Body, Draft, Frame, Publish, Published, Route};
-use crate::{Duration, Instant, LinkId};
+use crate::{Duration, Instant, LinkId, StationRef};
 
 /// The most unanswered messages per link: half of a station's default anycast queue.
 const WINDOW: usize = 32;
@@ -32,14 +32,18 @@ const MAX_QUEUED: usize = 2 * MAX_OPEN;
 const FIRST_RETRY: Duration = Duration::from_millis(10);
 const MAX_RETRIES: u32 = 8;
 
+/// What has become of the copy for one station. `Ok` means that the station has routed it.
+type CopyResult = (Kind, StationRef, Result<(), CallError>);
+
 #[derive(Debug)]
 struct Queued {
     envelope: Envelope,
     retries: u32,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct LinkQueue {
+    station: StationRef,
     /// The size of the largest publication that the station reads, in bytes.
     max_len: usize,
     waiting: VecDeque<Queued>,
@@ -49,26 +53,60 @@ struct LinkQueue {
     delayed: BTreeMap<(Instant, u64), Queued>,
 }
 
+impl LinkQueue {
+    fn push(&mut self, envelope: &Envelope, results: &mut VecDeque<CopyResult>) {
+        if self.waiting.len() + self.delayed.len() < MAX_QUEUED {
+            let envelope = envelope.clone();
+            self.waiting.push_back(Queued {
+                envelope,
+                retries: 0,
+            });
+        } else {
+            results.push_back(self.fail(envelope, CallError::Busy));
+        }
+    }
+
+    fn fail(&self, envelope: &Envelope, error: CallError) -> CopyResult {
+        (envelope.kind, self.station, Err(error))
+    }
+}
+
 #[derive(Debug, Default)]
 pub(in crate::client) struct Sender {
     links: BTreeMap<LinkId, LinkQueue>,
     /// Each copy has its own number. Meshed stations would drop each other's identical copies.
     last_seq: u64,
-    /// The copies that did not reach their recipient, with the `question` of their envelope.
-    failures: VecDeque<(Option<MessageId>, CallError)>,
+    results: VecDeque<CopyResult>,
 }
 
 impl Sender {
-    pub(in crate::client) fn add_link(&mut self, link: LinkId, max_len: usize) {
-        self.links.entry(link).or_default().max_len = max_len;
+    pub(in crate::client) fn add_link(
+        &mut self,
+        link: LinkId,
+        station: StationRef,
+        max_len: usize,
+    ) {
+        let queue = LinkQueue {
+            station,
+            max_len,
+            waiting: VecDeque::new(),
+            unanswered: BTreeMap::new(),
+            delayed: BTreeMap::new(),
+        };
+        self.links.insert(link, queue);
     }
 
-    /// Fails the unsent messages of a link. The unanswered ones may have arrived.
+    /// Fails the replies and the unsent messages of a link. An unanswered question may have arrived.
     pub(in crate::client) fn remove_link(&mut self, link: LinkId) {
-        let queue = self.links.remove(&link).unwrap_or_default();
-        let unsent = queue.waiting.iter().chain(queue.delayed.values());
-        self.failures
-            .extend(unsent.map(|queued| (queued.envelope.question, CallError::NoStation)));
+        let Some(queue) = self.links.remove(&link) else {
+            return;
+        };
+        let is_reply = |queued: &&Queued| matches!(queued.envelope.kind, Kind::Reply(_));
+        let replies = queue.unanswered.values().filter(is_reply);
+        for queued in replies.chain(&queue.waiting).chain(queue.delayed.values()) {
+            self.results
+                .push_back(queue.fail(&queued.envelope, CallError::NoStation));
+        }
     }
 
     /// The established links whose stations support calls.
@@ -88,16 +126,14 @@ impl Sender {
     /// Queues one copy for each link.
     pub(in crate::client) fn push(&mut self, envelope: &Envelope) {
         for queue in self.links.values_mut() {
-            if queue.waiting.len() + queue.delayed.len() < MAX_QUEUED {
-                let envelope = envelope.clone();
-                queue.waiting.push_back(Queued {
-                    envelope,
-                    retries: 0,
-                });
-            } else {
-                self.failures
-                    .push_back((envelope.question, CallError::Busy));
-            }
+            queue.push(envelope, &mut self.results);
+        }
+    }
+
+    /// Queues a copy for one link.
+    pub(in crate::client) fn push_to(&mut self, link: LinkId, envelope: &Envelope) {
+        if let Some(queue) = self.links.get_mut(&link) {
+            queue.push(envelope, &mut self.results);
         }
     }
 
@@ -118,7 +154,8 @@ impl Sender {
                 && let Some(queued) = queue.waiting.pop_front()
             {
                 if is_expired_answer(&queued.envelope, now) {
-                    self.failures.push_back((None, CallError::TimedOut));
+                    self.results
+                        .push_back(queue.fail(&queued.envelope, CallError::TimedOut));
                     continue;
                 }
                 let Poll::Ready(checked) = check(link, &queued.envelope) else {
@@ -142,7 +179,7 @@ impl Sender {
                 });
                 match sent {
                     Ok(id) => drop(queue.unanswered.insert(id, queued)),
-                    Err(error) => self.failures.push_back((queued.envelope.question, error)),
+                    Err(error) => self.results.push_back(queue.fail(&queued.envelope, error)),
                 }
             }
             for queued in held.into_iter().rev() {
@@ -165,13 +202,12 @@ impl Sender {
         let queue = self.links.get_mut(&link)?;
         let mut queued = queue.unanswered.remove(&answer.id)?;
         let may_retry = queued.retries < MAX_RETRIES
-            && !queued
-                .envelope
-                .question
-                .as_ref()
-                .is_some_and(retries_itself);
+            && !matches!(&queued.envelope.kind, Kind::Question(id) if retries_itself(id));
         match answer.reason {
-            None if answer.outcome == OutcomeCode::Routed => {}
+            None if answer.outcome == OutcomeCode::Routed => {
+                self.results
+                    .push_back((queued.envelope.kind, queue.station, Ok(())));
+            }
             Some(QueueFull | WindowFull) if may_retry => {
                 let at = now.saturating_add(FIRST_RETRY * (1 << queued.retries));
                 queued.retries += 1;
@@ -179,14 +215,14 @@ impl Sender {
             }
             reason => {
                 let error = reason.map_or(CallError::NoResponder, CallError::PublishRefused);
-                self.failures.push_back((queued.envelope.question, error));
+                self.results.push_back(queue.fail(&queued.envelope, error));
             }
         }
         Some(())
     }
 
-    pub(in crate::client) fn poll_failure(&mut self) -> Option<(Option<MessageId>, CallError)> {
-        self.failures.pop_front()
+    pub(in crate::client) fn poll_result(&mut self) -> Option<CopyResult> {
+        self.results.pop_front()
     }
 
     pub(in crate::client) fn poll_timeout(&self) -> Option<Instant> {
@@ -211,8 +247,7 @@ impl Sender {
 
 /// Whether the caller has stopped waiting for this answer, so that a signature would be wasted.
 fn is_expired_answer(envelope: &Envelope, now: Instant) -> bool {
-    let age = now.saturating_since(envelope.created.mono);
-    envelope.question.is_none() && age > Duration::from_millis(envelope.ttl_ms.into())
+    !matches!(envelope.kind, Kind::Question(_)) && now > envelope.deadline()
 }
 
 fn sign(

@@ -7,7 +7,7 @@ use alloc::string::String;
 
 use bytes::Bytes;
 
-use crate::call::MessageId;
+use crate::call::{MessageId, RequestId};
 use crate::wire::Frame;
 use crate::{Duration, Instant, LinkId, Now, RealmId};
 
@@ -24,8 +24,24 @@ pub(in crate::client) struct Envelope {
     pub(in crate::client) payload: Bytes,
     pub(in crate::client) created: Now,
     pub(in crate::client) ttl_ms: u32,
-    /// The id of a caller's message. `None` for an answer.
-    pub(in crate::client) question: Option<MessageId>,
+    pub(in crate::client) kind: Kind,
+}
+
+impl Envelope {
+    pub(super) fn deadline(&self) -> Instant {
+        self.created.mono.saturating_add_millis(self.ttl_ms.into())
+    }
+}
+
+/// Says who learns what has become of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::client) enum Kind {
+    /// A caller's message, with its id.
+    Question(MessageId),
+    /// The reply to a request that one of the application's services has accepted.
+    Reply(RequestId),
+    /// A key, an immediate refusal or the answer of a distributor. It ends with its links.
+    Answer,
 }
 
 /// The whole milliseconds that remain until the deadline of a call.

@@ -4,16 +4,16 @@
 //! procedure. Their state is in `client/calls`, whose parts only queue their work. `update_calls`
 //! sends what they have queued, announces results and sets the timer. The client also uses calls to
 //! fetch group encryption keys and, if it hosts a distributor, to serve them. Those calls are not
-//! announced to the driver.
+//! announced to the driver. The methods for services are in `serving.rs`.
 
 use alloc::vec::Vec;
 use core::task::Poll;
 
 use super::Client;
-use crate::call::{
-    self, Call, CallError, CallId, MAX_BODY, Message, Request, RequestId, Response, ServiceId,
+use crate::call::{self, Call, CallError, CallId, Message};
+use crate::client::calls::{
+    Address, Calls, FrameSink, Kind, MAX_OPEN, Mailboxes, Received, Responder, is_refusal,
 };
-use crate::client::calls::{Address, Calls, FrameSink, MAX_OPEN, Mailboxes, Received, Responder};
 use crate::client::links::Links;
 use crate::client::types::Actions;
 use crate::code::ObjectFault;
@@ -104,118 +104,6 @@ impl Client {
         self.calls.caller.cancel(call);
     }
 
-    /// Serves a procedure to all nodes that the stations admit to the realm. [`Ready::Service`]
-    /// announces requests. Only one process may serve a realm under this node's key.
-    ///
-    /// # Errors
-    /// `BadProcedure`, `AlreadyServed`, `Closed`, or `Busy` with 256 services.
-    pub fn serve(
-        &mut self,
-        now: Now,
-        realm: RealmId,
-        procedure: &str,
-    ) -> Result<ServiceId, CallError> {
-        self.advance_clock(now);
-        self.check_open().or(Err(CallError::Closed))?;
-        self.calls.responder.check_new(realm, procedure)?;
-        let topic = call::request_topic(self.id);
-        self.calls
-            .mailboxes
-            .open(Address::Requests(realm), None, topic)?;
-        let service = self.calls.responder.add(realm, procedure);
-        self.update_calls();
-        Ok(service)
-    }
-
-    /// Whether any station passes calls to a service. `None` while an answer is outstanding.
-    ///
-    /// The client keeps asking stations that have refused, and asks on every new link.
-    pub fn service_ready(&self, service: ServiceId) -> Option<Result<(), CallError>> {
-        let Some(realm) = self.calls.responder.realm(service) else {
-            return Some(Err(CallError::Closed));
-        };
-        let mut error = Some(CallError::NoStation);
-        for link in self.calls.sender.links() {
-            error = match self.calls.mailboxes.status(Address::Requests(realm), link) {
-                Poll::Ready(Ok(())) => return Some(Ok(())),
-                Poll::Ready(Err(refusal)) => error.and(Some(refusal)),
-                Poll::Pending => None,
-            };
-        }
-        error.map(Err)
-    }
-
-    /// Returns the next request of a service. A request is discarded at its deadline.
-    pub fn poll_request(&mut self, service: ServiceId) -> Option<Request> {
-        let request = self.calls.responder.poll_request(service)?;
-        record!(self, Entry::Call(CallEntry::taken(&request)));
-        Some(request)
-    }
-
-    /// Answers a request with a body or with an error text. Delivery is not confirmed.
-    ///
-    /// # Errors
-    /// After `TooLarge` or `NoStation`, the request stays open. `TimedOut` means that its deadline
-    /// has passed, or that it was already answered. `Closed` means that the client has closed.
-    pub fn reply(
-        &mut self,
-        now: Now,
-        request: RequestId,
-        result: Result<&[u8], &str>,
-    ) -> Result<(), CallError> {
-        self.advance_clock(now);
-        self.check_open().or(Err(CallError::Closed))?;
-        let len = result.map_or_else(str::len, <[u8]>::len);
-        if len > MAX_BODY {
-            return Err(CallError::TooLarge);
-        }
-        record!(self, Entry::Call(CallEntry::Offered(request, len)));
-        if !self.calls.is_connected() {
-            return Err(CallError::NoStation);
-        }
-        let queued = self.queue_reply(
-            request,
-            result.map_or_else(Response::Failure, Response::Success),
-        );
-        record!(self, Entry::Call(CallEntry::answered(request, result)));
-        self.update_calls();
-        queued.ok_or(CallError::TimedOut)
-    }
-
-    /// Returns `None` if the request is no longer open. The caller must then run `update_calls`.
-    pub(super) fn queue_reply(&mut self, request: RequestId, response: Response<'_>) -> Option<()> {
-        self.entropy.refresh();
-        let reply = self
-            .calls
-            .responder
-            .reply(self.now, request, response, &mut self.entropy)?;
-        self.calls.sender.push(&reply);
-        Some(())
-    }
-
-    /// Ends a service. The callers of its unread requests get `NoResponder`. Requests that were
-    /// already taken can still be answered. An invalid id is ignored.
-    pub fn stop_serving(&mut self, now: Now, service: ServiceId) {
-        let now = self.advance_clock(now);
-        while let Some(request) = self.calls.responder.poll_request(service) {
-            self.queue_reply(request.id, Response::NoProcedure);
-        }
-        if let Some(realm) = self.calls.responder.remove(service) {
-            self.calls
-                .mailboxes
-                .close(now.mono, Address::Requests(realm));
-        }
-        self.update_calls();
-    }
-
-    /// Ends the wait of `finish`, which `is_complete` unless its time has run out.
-    pub(crate) fn end_finish(&mut self, now: Now, is_complete: bool) {
-        self.advance_clock(now);
-        if is_complete && !self.closed {
-            record!(self, Entry::Call(CallEntry::Finished));
-        }
-    }
-
     /// Handles a frame if its id belongs to a mailbox or a call message, and returns whether it
     /// did.
     pub(super) fn handle_call_frame(&mut self, link: LinkId, frame: &Frame<'_>) -> bool {
@@ -230,7 +118,7 @@ impl Client {
                 self.calls.sender.handle_answer(now, link, answer, is_pull)
             }
             Frame::Event(event) => mailboxes.handle_event(link, event).map(|address| {
-                if let Err(fault) = self.receive_call_message(address, event.publication) {
+                if let Err(fault) = self.receive_call_message(link, address, event.publication) {
                     self.reports.faults.add(fault);
                 }
             }),
@@ -239,7 +127,12 @@ impl Client {
         handled.inspect(|()| self.update_calls()).is_some()
     }
 
-    fn receive_call_message(&mut self, address: Address, object: &[u8]) -> Result<(), ObjectFault> {
+    fn receive_call_message(
+        &mut self,
+        link: LinkId,
+        address: Address,
+        object: &[u8],
+    ) -> Result<(), ObjectFault> {
         let freshness = self.freshness();
         let (now, profile) = (self.now, self.config.signer.0.profile());
         let publication = &Publication::parse(object, profile)?;
@@ -256,6 +149,7 @@ impl Client {
         let message = Message::decode(payload).ok_or(ObjectFault::Malformed)?;
         publication.check_dates(freshness)?;
         record!(self, self.rekey_entry(message));
+        let may_predate_sleep = self.may_predate_sleep(link);
         let (calls, mut verified) = (&mut self.calls, Ok(()));
         let verify = || {
             verified = Publication::open(object, profile).map(drop);
@@ -268,7 +162,9 @@ impl Client {
             return verified;
         }
         let (responder, entropy) = (&mut calls.responder, &mut self.entropy);
-        match responder.handle_message(now, self.id, publication, message, verify, entropy) {
+        let may_be_old = |id| may_predate_sleep && self.distribution.procedure(id).is_none();
+        let message = (publication, message);
+        match responder.handle_message(now, self.id, message, verify, may_be_old, entropy) {
             Some(Received::Answer(answer)) => calls.sender.push(&answer),
             Some(Received::Ready(service)) => match self.distribution.procedure(service) {
                 Some(procedure) => self.serve_pulls(service, procedure),
@@ -283,19 +179,20 @@ impl Client {
 
     /// Starts to use an established link for calls, if its station supports them.
     pub(super) fn add_call_link(&mut self, link: LinkId) {
-        let peer = self
-            .links
-            .connections
-            .get(link)
-            .and_then(|found| found.peer());
-        if let Some(peer) = peer.filter(|peer| peer.capabilities & capability::CALLS != 0) {
+        if let Some(connection) = self.links.connections.get(link)
+            && let Some(peer) = connection.peer()
+            && peer.capabilities & capability::CALLS != 0
+        {
             let pacing = capability::SLOW_LINKS | capability::CREDIT;
             if peer.capabilities & pacing == pacing {
                 self.calls.mailboxes.pace(link);
             }
+            let (station, sender) = (connection.state.station, &mut self.calls.sender);
+            let max_len = (peer.max_frame as usize).saturating_sub(MAX_HEAD);
+            sender.add_link(link, station, max_len);
             self.calls
-                .sender
-                .add_link(link, (peer.max_frame as usize).saturating_sub(MAX_HEAD));
+                .replies
+                .resend(station, |reply| sender.push_to(link, reply));
             record!(self, self.link_entry(link));
             self.distribution.renew_soon(self.now.mono);
             self.groups.handle_new_link(self.now, &mut self.actions);
@@ -315,6 +212,7 @@ impl Client {
     pub(super) fn close_calls(&mut self) {
         self.stop_distributor(self.now);
         self.calls.caller.close();
+        self.calls.replies.give_up_all();
         self.calls.responder = Responder::default();
         self.calls.mailboxes = Mailboxes::default();
         self.update_calls();
@@ -323,6 +221,7 @@ impl Client {
     pub(super) fn calls_timeout(&mut self) {
         self.calls.caller.handle_timeout(self.now.mono);
         self.calls.responder.handle_timeout(self.now.mono);
+        self.calls.replies.handle_timeout(self.now.mono);
         self.renew_advertisement();
         self.run_pulls();
         self.update_calls();
@@ -347,6 +246,7 @@ impl Client {
             self.calls.responder.poll_timeout(),
             self.calls.mailboxes.poll_timeout(),
             self.calls.sender.poll_timeout(),
+            self.calls.replies.poll_timeout(),
             self.distribution.poll_timeout(),
         ];
         self.calls.deadline = deadlines.into_iter().fold(None, soonest);
@@ -372,20 +272,29 @@ impl Client {
             now.mono,
             &*self.config.signer.0,
             sink,
-            |link, envelope| match &envelope.question {
+            |link, envelope| match &envelope.kind {
                 // A question waits until the station has accepted the inbox for its answer.
-                Some(id) if caller.awaits(id) => {
+                Kind::Question(id) if caller.awaits(id) => {
                     mailboxes.status(Address::Answers(envelope.realm), link)
                 }
-                Some(_) => Poll::Ready(Err(CallError::Closed)),
-                None => Poll::Ready(Ok(())),
+                Kind::Question(_) => Poll::Ready(Err(CallError::Closed)),
+                Kind::Reply(_) | Kind::Answer => Poll::Ready(Ok(())),
             },
         );
         mailboxes.renew_credit(|link| sender.waiting(link), sink);
-        while let Some((question, error)) = self.calls.sender.poll_failure() {
-            match question {
-                Some(id) => self.calls.caller.handle_failure(&id, error),
-                None => {
+        self.pass_on_copy_results();
+    }
+
+    fn pass_on_copy_results(&mut self) {
+        while let Some((kind, station, result)) = self.calls.sender.poll_result() {
+            if let Kind::Reply(id) = kind {
+                self.calls.replies.handle_result(id, station, &result);
+            }
+            let Err(error) = result else { continue };
+            match kind {
+                Kind::Question(id) => self.calls.caller.handle_failure(&id, error),
+                Kind::Reply(_) if !is_refusal(&error) => {}
+                Kind::Reply(_) | Kind::Answer => {
                     record!(self, CallEntry::refused(&error).map(Entry::Call));
                     self.calls.answers_lost += 1;
                 }

@@ -515,7 +515,7 @@ impl Client {
     }
 
     /// Stores and returns the current time, which never goes back on the monotonic clock. After a
-    /// suspend or a clock step, every link is probed and every key is checked for expiry.
+    /// suspend or a clock step, every link is probed, and keys and requests are checked for expiry.
     pub(super) fn advance_clock(&mut self, now: Now) -> Now {
         let (before, now) = (self.now, now.after(self.now));
         self.now = now;
@@ -532,6 +532,7 @@ impl Client {
                     self.apply_key_update(update);
                 }
             }
+            self.review_requests();
         }
         now
     }

@@ -38,6 +38,7 @@ impl Client {
     /// A snapshot of the links and counters.
     pub fn status(&self) -> ClientStatus {
         let counts = self.links.connections.counts();
+        let answers_lost = self.calls.answers_lost + self.unanswered_replies();
         ClientStatus {
             id: self.id,
             links: self.links.status().collect(),
@@ -53,7 +54,7 @@ impl Client {
                     "announcements_dropped",
                     self.publishing.announcements_dropped
                 ),
-                ("call_answers_lost", self.calls.answers_lost),
+                ("call_answers_lost", answers_lost),
                 ("clear_refused", self.reports.unsealed),
                 ("clock_jumps", counts.clock_jumps),
                 ("dials_failed", self.links.dialler.dials_failed()),

@@ -40,25 +40,30 @@ impl Endpoint {
     /// yet. [`Step::Other`] announces requests with [`Ready::Service`].
     ///
     /// # Errors
-    /// As for [`Client::serve`].
+    /// As for [`Client::serve`]. `Closed` also means that the node is finishing.
     pub fn serve(
         &mut self,
         now: Now,
         realm: RealmId,
         procedure: &str,
     ) -> Result<ServiceId, CallError> {
+        if self.finishing.is_some() {
+            return Err(CallError::Closed);
+        }
         self.client_mut().serve(now, realm, procedure)
     }
 
     /// Returns the next request of a service. [`Ready::Service`] comes again only after this has
-    /// returned `None`.
+    /// returned `None`. After a sleep, call [`poll`](Self::poll) first, which removes the requests
+    /// that have expired.
     pub fn poll_request(&mut self, service: ServiceId) -> Option<Request> {
         let request = self.client_mut().poll_request(service);
         log_call!(self.log, took(Ready::Service(service), request.is_some()));
         request
     }
 
-    /// Answers a request with a body or with an error text. Delivery is not confirmed.
+    /// Answers a request with a body or with an error text. The reply waits for a link until its
+    /// deadline, but delivery is not confirmed.
     ///
     /// # Errors
     /// As for [`Client::reply`].
@@ -71,7 +76,8 @@ impl Endpoint {
         self.client_mut().reply(now, request, result)
     }
 
-    /// Ends a service. Requests that were already taken can still be answered.
+    /// Ends a service. The callers of its unread requests get `NoResponder`. Requests that were
+    /// already taken can still be answered.
     pub fn stop_serving(&mut self, now: Now, service: ServiceId) {
         log_call!(self.log, took(Ready::Service(service), false));
         self.client_mut().stop_serving(now, service);

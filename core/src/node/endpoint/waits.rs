@@ -5,10 +5,11 @@
 //! The drivers' waiting calls share these rules with `Endpoint`, so that all of them give up alike.
 
 use super::progress::is_advancing;
+use crate::call::{Request, ServiceId};
 use crate::code::UnopenedReason;
 use crate::rules::patience::PATIENCE;
 use crate::{
-    Client, Duration, GroupId, GroupStatus, Instant, Now, Publish, Refusal, SubscriptionId,
+    Client, Duration, GroupId, GroupStatus, Instant, Now, Publish, Refusal, SubscriptionId, Ticket,
 };
 
 /// Covers one step of a pull that times out, and a retry.
@@ -29,9 +30,47 @@ pub fn is_finish_over(client: &Client, now: Instant, waited: Duration) -> bool {
     waited >= FINISH && !is_advancing(client, now)
 }
 
-/// Ends the wait of `finish`, which `is_complete` unless its time has run out.
-pub fn end_finish(client: &mut Client, now: Now, is_complete: bool) {
-    client.end_finish(now, is_complete);
+/// The part of a driver's `finish` that concerns the application's services.
+#[derive(Clone, Copy, Debug)]
+pub struct ReplyWait {
+    unanswered_before: u64,
+}
+
+impl ReplyWait {
+    /// Begins the wait.
+    pub fn new(client: &Client) -> Self {
+        Self {
+            unanswered_before: client.unanswered_replies(),
+        }
+    }
+
+    /// Ends the services, including any that has begun since the last call. Returns whether no
+    /// reply waits for a station.
+    pub fn poll(self, client: &mut Client, now: Now) -> bool {
+        for service in client.application_services() {
+            client.stop_serving(now, service);
+        }
+        !client.has_open_replies()
+    }
+
+    /// Ends the wait if nothing is left or its time `is_over`, and returns how many replies no
+    /// station has answered. The client then refuses further replies, so close it.
+    pub fn end(self, client: &mut Client, now: Now, is_over: bool) -> Option<u64> {
+        (self.poll(client, now) || is_over).then(|| {
+            client.end_finish(now, !is_over);
+            client.unanswered_replies() - self.unanswered_before
+        })
+    }
+}
+
+/// Whether a publication has its outcome.
+pub fn is_settled(client: &Client, ticket: Ticket) -> bool {
+    client.is_settled(ticket)
+}
+
+/// Takes the next request of a service, after discarding those that have expired by `now`.
+pub fn next_request(client: &mut Client, now: Now, service: ServiceId) -> Option<Request> {
+    client.next_request(now, service)
 }
 
 /// Whether a subscription has no item left but `Ended`, after which its position is gone.

@@ -4,8 +4,8 @@ use tidings::call::{Call, CallId, Request, ServiceId};
 use tidings::endpoint::{Step, Submission};
 use tidings::testbed::{Host, Testbed};
 use tidings::{
-    Action, Duration, Endpoint, Item, NodeId, Publish, Ready, RealmId, Sources, Start, Subscribe,
-    SubscriptionId,
+    Action, Duration, Endpoint, Item, NodeId, Now, Publish, Ready, RealmId, Sources, Start,
+    Subscribe, SubscriptionId,
 };
 
 use super::limits;
@@ -39,6 +39,15 @@ struct Process {
     calls: Vec<(CallId, Vec<u8>)>,
     service: Option<ServiceId>,
     unanswered: Vec<Request>,
+}
+
+impl Process {
+    /// The checker judges a reply that the node refuses.
+    fn answer_all(&mut self, node: &mut Endpoint, now: Now) {
+        for Request { id, body, .. } in self.unanswered.drain(..) {
+            _ = node.reply(now, id, Ok(&body));
+        }
+    }
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -128,13 +137,13 @@ impl<'a> Application<'a> {
         }
     }
 
-    /// Begins an orderly end, unless a call is open.
+    /// Answers the requests that it holds, and begins an orderly end.
     pub(super) fn finish(&mut self, bed: &mut Testbed) {
-        if self.process.calls.is_empty() && self.process.unanswered.is_empty() {
-            self.stop_serving(bed);
-            self.process.phase = Phase::Finishing { restarts: false };
-            bed.with(self.host, Endpoint::finish);
-        }
+        self.process.phase = Phase::Finishing { restarts: false };
+        bed.with(self.host, |node, now| {
+            self.process.answer_all(node, now);
+            node.finish(now);
+        });
     }
 
     /// Undoes `hold`, `stop_serving` and `finish`.
@@ -260,12 +269,9 @@ impl Application<'_> {
         }
     }
 
-    /// A reply fails without a link, or after its deadline.
     fn reply(&mut self, bed: &mut Testbed) {
-        if !self.process.is_holding {
-            for Request { id, body, .. } in self.process.unanswered.drain(..) {
-                _ = bed.with(self.host, |node, now| node.reply(now, id, Ok(&body)));
-            }
+        if !self.process.is_holding && !self.process.unanswered.is_empty() {
+            bed.with(self.host, |node, now| self.process.answer_all(node, now));
         }
     }
 

@@ -40,7 +40,35 @@ pub(super) fn draw(seed: u64) -> Plan {
     if !is_short {
         plan.steps.extend(basic_steps);
     }
+    // These come last and have their own dice, so that they change no earlier step of a seed.
+    draw_open_calls(&mut Dice::new(seed, "calls"), &mut plan);
     plan
+}
+
+/// Lets a service hold some requests through a fault, before it answers them or finishes.
+fn draw_open_calls(dice: &mut Dice, plan: &mut Plan) {
+    let (nodes, node) = (plan.roles.len(), dice.below(plan.roles.len()));
+    let who = Who::Node(node);
+    plan.steps.extend([Step::Check, Step::Hold(node)]);
+    for _ in 0..dice.choose(&[1, 5, 50]) {
+        plan.steps
+            .push(Step::Call(dice.below(nodes), node, dice.choose(&[15, 60])));
+    }
+    let faults = [
+        Step::Cut(who),
+        Step::CutFrom(who, 0),
+        Step::Delay(who, 150),
+        Step::Reset(who),
+    ];
+    plan.steps.extend([
+        Step::Wait(1),
+        dice.choose(&faults),
+        dice.choose(&[Step::Finish(node), Step::Finish(node), Step::Recover(who)]),
+        dice.choose(&faults),
+        Step::Wait(dice.choose(&WAITS_S)),
+        Step::Recover(who),
+        Step::Wait(60),
+    ]);
 }
 
 fn widen_stations(dice: &mut Dice, plan: &mut Plan) {

@@ -66,8 +66,8 @@ impl<N: NodeHandle> OpenService<N> {
     }
 
     /// Takes the next request. Pass it to [`Self::incoming`] outside the driver's lock.
-    pub fn poll_request(&self, client: &mut Client) -> Option<Request> {
-        client.poll_request(self.id)
+    pub fn next_request(&self, client: &mut Client, now: Now) -> Option<Request> {
+        tidings::internal::node::next_request(client, now, self.id)
     }
 
     /// Wraps a request for the application.

@@ -25,13 +25,14 @@ pub(crate) mod position;
 mod read;
 mod reading;
 mod sending;
+mod sends;
 pub(crate) mod target;
 pub mod unstored;
 mod viewing;
 mod wait;
 mod watching;
 
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 pub use tidings::internal::node::FINISH;
@@ -51,6 +52,8 @@ pub use self::sending::{
     clearing, clearing_in, enqueue, flush, keys, outcome, publication, store, submit, synced,
     uses_outbox,
 };
+use self::sends::Sends;
+pub use self::sends::{OpenSend, begin_send};
 pub use self::target::{Target, connect, first_link, ready};
 pub use self::viewing::Viewing;
 pub use self::wait::{DrainLimit, LASTING, log_unanswered, unreachable};
@@ -117,6 +120,7 @@ pub struct Context {
     /// One thread for each group that was joined with grants.
     followers: Mutex<Vec<Follower>>,
     failures: FailureLog,
+    sends: Arc<Mutex<Sends>>,
 }
 
 impl Context {

@@ -27,6 +27,11 @@ mod black_box_tls {
     tidings_suite::suite!(crate::driver::Mio<true>);
 }
 
+#[cfg(feature = "files")]
+mod finishing {
+    tidings_suite::__finishing!(crate::driver::Mio<false>);
+}
+
 mod shortcuts {
     tidings_suite::__shortcuts!(crate::driver::Mio<false>);
 }

@@ -64,16 +64,16 @@ pub trait AbandoningDriver: ExtendedDriver + Send + Sync {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __abandoned {
-    (@tests [$driver:ty] $($case:ident)*) => {
+    (@tests $module:ident [$driver:ty] $($case:ident)*) => {
         $(
             #[test]
             fn $case() {
-                $crate::internal::abandoned::$case(<$driver as $crate::Driver>::new());
+                $crate::internal::$module::$case(<$driver as $crate::Driver>::new());
             }
         )*
     };
     ($driver:ty) => {
-        $crate::__abandoned! { @tests [$driver]
+        $crate::__abandoned! { @tests abandoned [$driver]
             later_calls_fail_as_closed
             queued_facts_come_before_the_error
             waiting_calls_end_and_no_report_blames_the_station

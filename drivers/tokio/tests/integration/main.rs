@@ -17,6 +17,7 @@ mod hub;
 mod hub_example;
 #[cfg(feature = "hub")]
 mod hub_holding;
+mod one_thread;
 #[cfg(feature = "files")]
 mod open;
 mod planted_bugs;
@@ -39,6 +40,11 @@ mod black_box_tcp {
 
 mod black_box_tls {
     tidings_suite::suite!(crate::driver::On<true>);
+}
+
+#[cfg(feature = "files")]
+mod finishing {
+    tidings_suite::__finishing!(crate::driver::On<false>);
 }
 
 mod shortcuts {

@@ -7,17 +7,20 @@
 //! flushes, and stops the outbox's worker. `leave` is the last two phases alone. The driver closes
 //! the links only afterwards, because the answers arrive on them.
 //!
+//! Both also end the application's services. Before the flush, they wait for the replies and for
+//! each earlier `send`, neither of which changes their result.
+//!
 //! Facts that remain in an outbox are not lost, so `finish` only warns of them and the next run
 //! sends them. It returns the result of the flush. If the time runs out first, the step returns
 //! `Ok`, and the driver's flush after closing reports the unanswered publications.
 
 use std::time::Duration;
 
-use tidings::internal::node::{end_finish, is_finish_over};
+use tidings::internal::node::{FINISH, ReplyWait, is_finish_over};
 
 use super::sending::flush;
 use super::wait::{self, Chosen, DrainLimit, Wait};
-use super::{Driver, Log, Subject};
+use super::{Driver, Log, Subject, lock};
 use crate::NodeError;
 
 /// How long `finish` waits for an outbox that cannot drain.
@@ -88,14 +91,17 @@ pub fn finish(
     };
     let outbox = node.context().outbox.as_ref();
     let mut drain = outbox.map(|outbox| outbox.drain(node, limit, Chosen::ByDefault));
+    let owed = Owed::new(node);
     let (mut wait, mut rest) = (Wait::started(node.context()), None);
     move || {
         if let Some(step) = &mut drain {
+            // The services end at once, however long the outbox takes.
+            owed.poll(node);
             log_what_is_left(node.context().log, step()?);
         }
         drain = None;
         let left = within.map(|within| within.saturating_sub(wait.elapsed(node.context())));
-        rest.get_or_insert_with(|| leave_within(node, left))()
+        rest.get_or_insert_with(|| leave_within(node, owed, left))()
     }
 }
 
@@ -113,30 +119,75 @@ pub fn leave(
     node: &impl Driver,
     within: Duration,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
-    leave_within(node, Some(within))
+    leave_within(node, Owed::new(node), Some(within))
 }
 
 /// Without a limit, it waits for `FINISH`, and beyond that while a link is still carrying what
 /// was submitted.
 fn leave_within(
     node: &impl Driver,
+    owed: Owed,
     within: Option<Duration>,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
-    let (mut flush, mut wait, mut flushed) = (flush(node), Wait::started(node.context()), None);
+    let context = node.context();
+    let (mut flush, mut wait, mut flushed) = (flush(node), Wait::started(context), None);
     move || {
+        let waited = wait.elapsed(context);
         let is_over = match within {
-            Some(within) => wait.elapsed(node.context()) >= within,
-            None => node.poll_client(|client, now| {
-                is_finish_over(client, now.mono, wait.elapsed(node.context()))
-            }),
+            Some(within) => waited >= within,
+            None => node.poll_client(|client, now| is_finish_over(client, now.mono, waited)),
         };
+        // A flush takes the failures, so it comes last. A cancelled call would lose them otherwise.
+        if !owed.poll(node) && !is_over && !node.is_closed() {
+            wait.log_if_lasting(context, || {
+                wait::log_stations(node, within.unwrap_or(FINISH))
+            });
+            return None;
+        }
         if flushed.is_none() {
             flushed = Some(flush().or_else(|| is_over.then_some(Ok(())))?);
         }
-        let outbox = node.context().outbox.as_ref();
         // Hold the result back until the outbox's worker has ended, or the time is up.
-        let result = flushed.take_if(|_| outbox.is_none_or(|outbox| outbox.stop()) || is_over)?;
-        node.poll_client(|client, now| end_finish(client, now, !is_over));
-        Some(result)
+        if context.outbox.as_ref().is_some_and(|outbox| !outbox.stop()) && !is_over {
+            return None;
+        }
+        owed.end(node, is_over || node.is_closed())?;
+        flushed.take()
+    }
+}
+
+/// What a node has taken on beyond its submissions.
+#[derive(Clone, Copy)]
+struct Owed {
+    replies: ReplyWait,
+    /// How many calls of `send` had begun before `finish`.
+    sends: u64,
+}
+
+impl Owed {
+    fn new(node: &impl Driver) -> Self {
+        let sends = lock(&node.context().sends).count;
+        let replies = node.lock_client(|client| ReplyWait::new(client));
+        Self { replies, sends }
+    }
+
+    /// Ends the node's services, and returns whether nothing is left to wait for.
+    fn poll(self, node: &impl Driver) -> bool {
+        node.poll_client(|client, now| {
+            self.replies.poll(client, now)
+                && lock(&node.context().sends).are_settled(client, self.sends)
+        })
+    }
+
+    /// Returns `None` if another thread has just replied, and there is time to wait for that.
+    fn end(self, node: &impl Driver, is_over: bool) -> Option<()> {
+        let count = node.poll_client(|client, now| self.replies.end(client, now, is_over))?;
+        if count > 0 {
+            let text = format_args!(
+                "no station has answered {count} of the last replies, so their calls may time out"
+            );
+            node.context().log.warn(Subject::Publications, text);
+        }
+        Some(())
     }
 }

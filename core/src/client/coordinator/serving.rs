@@ -1,0 +1,215 @@
+//! The client's methods for *services*, each of which answers the calls of one procedure.
+//!
+//! Three rules apply to the application's services, but not to those of a hosted distributor. Their
+//! replies outlast a link, `finish` ends them and waits for those replies, and after a sleep they
+//! get no request whose caller has given up.
+
+use alloc::vec::Vec;
+use core::task::Poll;
+
+use super::Client;
+use crate::call::{self, CallError, MAX_BODY, Request, RequestId, Response, ServiceId};
+use crate::client::calls::{Address, Envelope, Kind};
+use crate::journal::record;
+use crate::{LinkId, Now, RealmId};
+
+impl Client {
+    /// Serves a procedure to all nodes that the stations admit to the realm. [`Ready::Service`]
+    /// announces requests. Only one process may serve a realm under this node's key.
+    ///
+    /// # Errors
+    /// `BadProcedure`, `AlreadyServed`, `Closed`, or `Busy` with 256 services.
+    pub fn serve(
+        &mut self,
+        now: Now,
+        realm: RealmId,
+        procedure: &str,
+    ) -> Result<ServiceId, CallError> {
+        self.advance_clock(now);
+        self.check_open().or(Err(CallError::Closed))?;
+        self.calls.responder.check_new(realm, procedure)?;
+        let topic = call::request_topic(self.id);
+        self.calls
+            .mailboxes
+            .open(Address::Requests(realm), None, topic)?;
+        let service = self.calls.responder.add(realm, procedure);
+        self.update_calls();
+        Ok(service)
+    }
+
+    /// Whether any station passes calls to a service. `None` while an answer is outstanding.
+    ///
+    /// The client keeps asking stations that have refused, and asks on every new link.
+    pub fn service_ready(&self, service: ServiceId) -> Option<Result<(), CallError>> {
+        let Some(realm) = self.calls.responder.realm(service) else {
+            return Some(Err(CallError::Closed));
+        };
+        let mut error = Some(CallError::NoStation);
+        for link in self.calls.sender.links() {
+            error = match self.calls.mailboxes.status(Address::Requests(realm), link) {
+                Poll::Ready(Ok(())) => return Some(Ok(())),
+                Poll::Ready(Err(refusal)) => error.and(Some(refusal)),
+                Poll::Pending => None,
+            };
+        }
+        error.map(Err)
+    }
+
+    /// Returns the next request of a service. A request is discarded at its deadline.
+    ///
+    /// If the process may have slept since the last input, call
+    /// [`handle_timeout`](Self::handle_timeout) first. The client then also applies the deadlines
+    /// that the callers have signed.
+    pub fn poll_request(&mut self, service: ServiceId) -> Option<Request> {
+        let request = self.calls.responder.poll_request(service)?;
+        record!(self, Entry::Call(CallEntry::taken(&request)));
+        Some(request)
+    }
+
+    /// Answers a request with a body or with an error text. Delivery is not confirmed.
+    ///
+    /// The client sends the reply on each present and each new link, until a station has routed it,
+    /// all have refused it, or its deadline has passed.
+    ///
+    /// # Errors
+    /// After `TooLarge` or `NoStation`, the request stays open. `NoStation` means that there is no
+    /// link, and that the waiting replies would exceed 4 MiB or a sixteenth of
+    /// [`held_bytes`](crate::ClientLimits::held_bytes). `TimedOut` means that the deadline has
+    /// passed, or that the request was already answered. `Closed` means that the client has closed.
+    pub fn reply(
+        &mut self,
+        now: Now,
+        request: RequestId,
+        result: Result<&[u8], &str>,
+    ) -> Result<(), CallError> {
+        self.advance_clock(now);
+        if self.closed || self.calls.is_finished {
+            return Err(CallError::Closed);
+        }
+        let len = result.map_or_else(str::len, <[u8]>::len);
+        if len > MAX_BODY {
+            return Err(CallError::TooLarge);
+        }
+        record!(self, Entry::Call(CallEntry::Offered(request, len)));
+        if !self.can_take_reply(len) {
+            return Err(CallError::NoStation);
+        }
+        let response = result.map_or_else(Response::Failure, Response::Success);
+        let queued = self.keep_reply(request, response, len);
+        record!(self, Entry::Call(CallEntry::answered(request, result)));
+        self.update_calls();
+        queued.ok_or(CallError::TimedOut)
+    }
+
+    fn can_take_reply(&self, len: usize) -> bool {
+        self.calls.is_connected() || self.calls.replies.has_room(len)
+    }
+
+    /// Like `queue_reply`, for one of the application's services. The body has `len` bytes.
+    fn keep_reply(&mut self, request: RequestId, response: Response<'_>, len: usize) -> Option<()> {
+        let mut reply = self.seal_reply(request, response)?;
+        if self.can_take_reply(len) {
+            reply.kind = Kind::Reply(request);
+            self.calls.sender.push(&reply);
+            let copies = self.calls.sender.links().len();
+            self.calls.replies.keep(reply, len, copies);
+        } else {
+            self.calls.answers_lost += 1;
+        }
+        Some(())
+    }
+
+    /// Returns `None` if the request is no longer open. The caller must then run `update_calls`.
+    pub(super) fn queue_reply(&mut self, request: RequestId, response: Response<'_>) -> Option<()> {
+        let reply = self.seal_reply(request, response)?;
+        self.calls.sender.push(&reply);
+        Some(())
+    }
+
+    fn seal_reply(&mut self, request: RequestId, response: Response<'_>) -> Option<Envelope> {
+        self.entropy.refresh();
+        self.calls
+            .responder
+            .reply(self.now, request, response, &mut self.entropy)
+    }
+
+    /// Ends a service. The callers of its unread requests get `NoResponder`. Requests that were
+    /// already taken can still be answered. An invalid id is ignored.
+    pub fn stop_serving(&mut self, now: Now, service: ServiceId) {
+        let now = self.advance_clock(now);
+        while let Some(request) = self.calls.responder.poll_request(service) {
+            self.keep_reply(request.id, Response::NoProcedure, 0);
+        }
+        if let Some(realm) = self.calls.responder.remove(service) {
+            self.calls
+                .mailboxes
+                .close(now.mono, Address::Requests(realm));
+        }
+        self.update_calls();
+    }
+}
+
+/// Sleeping.
+impl Client {
+    /// Like [`poll_request`](Self::poll_request), for a driver whose timers may not have run yet.
+    pub(crate) fn next_request(&mut self, now: Now, service: ServiceId) -> Option<Request> {
+        let now = self.advance_clock(now);
+        self.calls.responder.handle_timeout(now.mono);
+        self.poll_request(service)
+    }
+
+    /// Refuses the unread requests that have expired during a sleep, and notes the links whose
+    /// sockets may hold more of them.
+    #[cold]
+    pub(super) fn review_requests(&mut self) {
+        self.calls.links_at_wake.clear();
+        for (link, connection) in self.links.connections.iter() {
+            self.calls
+                .links_at_wake
+                .push((link, connection.sent_after()));
+        }
+        if self.calls.responder.len() > 0 {
+            for request in self.calls.responder.handle_sleep(self.now) {
+                self.keep_reply(request, Response::Busy, 0);
+            }
+            self.update_calls();
+        }
+    }
+
+    /// Whether a link is older than the last sleep, and has answered no probe since.
+    pub(super) fn may_predate_sleep(&self, link: LinkId) -> bool {
+        let connection = self.links.connections.get(link);
+        connection.is_some_and(|it| self.calls.links_at_wake.contains(&(link, it.sent_after())))
+    }
+}
+
+/// Finishing.
+impl Client {
+    /// The services that `finish` ends.
+    pub(crate) fn application_services(&self) -> Vec<ServiceId> {
+        let mut services = self.calls.responder.services();
+        services.retain(|id| self.distribution.procedure(*id).is_none());
+        services
+    }
+
+    /// Whether a reply still waits for a station.
+    pub(crate) fn has_open_replies(&self) -> bool {
+        !self.calls.replies.is_empty()
+    }
+
+    /// How many replies the client has given up without the answer of any station.
+    pub(crate) fn unanswered_replies(&self) -> u64 {
+        self.calls.replies.unanswered()
+    }
+
+    /// Ends the wait of `finish`, which `is_complete` unless its time has run out. Another thread
+    /// may reply before the client is closed, and must learn that it is too late.
+    pub(crate) fn end_finish(&mut self, now: Now, is_complete: bool) {
+        self.advance_clock(now);
+        if is_complete && !self.closed && !self.calls.is_finished {
+            record!(self, Entry::Call(CallEntry::Finished));
+        }
+        self.calls.is_finished = true;
+        self.calls.replies.give_up_all();
+    }
+}

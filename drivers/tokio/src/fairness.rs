@@ -1,0 +1,45 @@
+//! Keeps a loop that repeats a failing call from starving its runtime.
+//!
+//! A call that fails without waiting gives no other task a turn. On one thread, the node could then
+//! never reconnect, and so the call would fail for ever.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::time::Duration;
+
+use tidings_common::node::Driver;
+
+use crate::Node;
+
+/// A yield alone would keep the runtime busy, which stops a paused clock.
+const PAUSE: Duration = Duration::from_millis(1);
+
+impl Node {
+    /// Awaits a call, and pauses if it has failed at once.
+    pub(crate) async fn fairly<T, E>(
+        &self,
+        call: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        let (mut call, mut has_waited) = (pin!(call), false);
+        let watched = poll_fn(|context| {
+            let poll = call.as_mut().poll(context);
+            has_waited |= poll.is_pending();
+            poll
+        });
+        let result = watched.await;
+        if result.is_err() && !has_waited {
+            self.pause().await;
+        }
+        result
+    }
+
+    /// Lets the node's tasks and timers run.
+    pub(crate) async fn pause(&self) {
+        if self.is_closed() {
+            return tokio::task::yield_now().await;
+        }
+        // If the node's runtime is dropped meanwhile, a task ends where a bare timer would panic.
+        let sleep = async { tokio::time::sleep(PAUSE).await };
+        self.engine().runtime.spawn(sleep).await.ok();
+    }
+}

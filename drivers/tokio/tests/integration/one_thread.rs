@@ -1,0 +1,152 @@
+//! Calls and `finish` on a runtime with one thread, where the node runs only while the test waits.
+
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::sync::{Arc, mpsc};
+use std::task::Poll;
+use std::time::Duration;
+
+use tidings::call::{Call, CallError};
+use tidings_tokio::{Node, Service, StationServer};
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::common::{TIMEOUT, closed_address, id, key, node, numbered, realm, station, up};
+
+const TOPIC: &str = "suite/a";
+
+/// A station and a caller, which have threads of their own.
+struct Remote {
+    station: StationServer,
+    caller: Node,
+    runtime: Runtime,
+}
+
+type Results = mpsc::Receiver<Result<Vec<u8>, CallError>>;
+
+fn echo() -> Call {
+    Call::new(realm(), id(2), "echo", "")
+}
+
+impl Remote {
+    /// Returns a service on the present runtime, once it has this many unread requests.
+    async fn call(&self, count: usize, within: Duration) -> (Node, Service, Results) {
+        let node = up(node(2, &self.station)).await;
+        let service = node.serve(realm(), "echo", TIMEOUT).await.unwrap();
+        let (sender, results) = mpsc::channel();
+        for _ in 0..count {
+            let (caller, sender) = (self.caller.clone(), sender.clone());
+            self.runtime
+                .spawn(async move { sender.send(caller.call(&echo().timeout(within)).await) });
+        }
+        while node.memory().line("calls").unwrap().used < count {
+            assert!(results.try_recv().is_err(), "a call has ended early");
+            sleep(Duration::from_millis(1)).await;
+        }
+        (node, service, results)
+    }
+}
+
+/// Runs a test as a task, as the loop of a service usually runs.
+fn with_remote<F: Future<Output = ()> + Send + 'static>(test: impl FnOnce(Arc<Remote>) -> F) {
+    let runtime = Runtime::new().unwrap();
+    let station = runtime.block_on(station().start()).unwrap();
+    let caller = runtime.block_on(up(node(3, &station)));
+    let remote = Arc::new(Remote {
+        station,
+        caller,
+        runtime,
+    });
+    let own = Builder::new_current_thread().enable_all().build().unwrap();
+    own.block_on(own.spawn(test(Arc::clone(&remote)))).unwrap();
+}
+
+async fn begin(mut call: Pin<&mut impl Future>) {
+    assert!(poll_fn(|context| Poll::Ready(call.as_mut().poll(context).is_pending())).await);
+}
+
+#[test]
+fn a_reply_just_before_finish_arrives() {
+    with_remote(|remote| async move {
+        let (node, service, results) = remote.call(1, TIMEOUT).await;
+        service.next().await.unwrap().reply("").unwrap();
+        node.finish().await.unwrap();
+        assert_eq!(results.recv().unwrap(), Ok(Vec::new()));
+    });
+}
+
+#[test]
+fn each_reply_leaves_before_the_work_on_the_next_request_blocks_the_thread() {
+    with_remote(|remote| async move {
+        let (_node, service, results) = remote.call(100, TIMEOUT).await;
+        service.next().await.unwrap().reply("").unwrap();
+        for _ in 1..100 {
+            let request = service.next().await.unwrap();
+            assert_eq!(results.recv().unwrap(), Ok(Vec::new()));
+            request.reply("").unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_service_gets_no_request_that_has_expired_before_the_timers_could_run() {
+    with_remote(|remote| async move {
+        let within = Duration::from_secs(2);
+        let (_node, service, _results) = remote.call(1, within).await;
+        std::thread::sleep(within);
+        assert!(timeout(within / 20, service.next()).await.is_err());
+    });
+}
+
+#[test]
+fn finish_waits_for_the_outcome_of_a_send_but_not_for_its_task() {
+    with_remote(|remote| async move {
+        let node = up(node(2, &remote.station)).await;
+        let mut send = pin!(node.send(TOPIC, &1));
+        begin(send.as_mut()).await;
+        timeout(TIMEOUT, node.finish()).await.unwrap().unwrap();
+        send.await.unwrap();
+    });
+}
+
+#[tokio::test]
+async fn finish_waits_for_neither_a_cancelled_send_nor_a_later_one() {
+    let builder = Node::builder(key(2)).station(&closed_address()).unwrap();
+    let node = builder.resend_for(10 * TIMEOUT).start().unwrap();
+    let mut earlier = Box::pin(node.send(TOPIC, &1));
+    let (mut finish, mut later) = (pin!(node.finish()), pin!(node.send(TOPIC, &2)));
+    begin(earlier.as_mut()).await;
+    assert!(
+        timeout(Duration::from_millis(300), finish.as_mut())
+            .await
+            .is_err()
+    );
+    begin(later.as_mut()).await;
+    drop(earlier);
+    timeout(TIMEOUT, finish).await.unwrap().unwrap();
+    assert!(later.await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_fails_at_once_lets_time_pass_and_on_a_closed_node_only_yields() {
+    let builder = Node::builder(key(2)).station(&closed_address()).unwrap();
+    let node = builder.start().unwrap();
+    for is_closed in [false, true] {
+        let gives_way = async |fails: Pin<&mut dyn Future<Output = bool>>| {
+            let (began, mut fails) = (Instant::now(), fails);
+            begin(Pin::new(&mut fails)).await;
+            assert!(fails.await);
+            assert_eq!(began.elapsed().is_zero(), is_closed);
+        };
+        gives_way(pin!(async { node.call(&echo()).await.is_err() })).await;
+        gives_way(pin!(async {
+            node.serve(realm(), "*", TIMEOUT).await.is_err()
+        }))
+        .await;
+        gives_way(pin!(async {
+            node.publish(numbered(TOPIC, 1)).await.is_err()
+        }))
+        .await;
+        node.close().await;
+    }
+}
