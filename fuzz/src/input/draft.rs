@@ -57,14 +57,22 @@ impl Sent {
 
     /// Whether only their payloads can show that they are not twins.
     pub fn may_be_twin_of(&self, other: &Self) -> bool {
-        let fact = |of: &Self| (of.publisher, of.topic, of.epoch, of.seq);
         // The validity period exceeds the lifetime by the tolerated skew at each end.
         let precedes = |one: &Self, next: &Self| {
             one.until.saturating_sub(SKEW_MS) < next.from.saturating_add(SKEW_MS)
         };
-        fact(self) == fact(other)
-            && !(self.one || other.one)
-            && (precedes(self, other) || precedes(other, self))
+        self.has_number_of(other) && (precedes(self, other) || precedes(other, self))
+    }
+
+    /// Whether both have the same number in the same sequence.
+    pub fn has_number_of(&self, other: &Self) -> bool {
+        self.seq == other.seq && self.has_sequence_of(other)
+    }
+
+    /// Whether both belong to the same sequence. An anycast belongs to none.
+    pub fn has_sequence_of(&self, other: &Self) -> bool {
+        let sequence = |of: &Self| (of.publisher, of.topic, of.epoch);
+        sequence(self) == sequence(other) && !(self.one || other.one)
     }
 }
 

@@ -586,6 +586,12 @@ impl Books {
             if silent.iter().flatten().any(|other| other.is_twin_of(sent)) {
                 continue;
             }
+            // A client has no digest of a publication that it has dropped. If its table is full, it
+            // can take a second one with that number for a copy. A notice must count the first.
+            let is_second = silent.iter().flatten().any(|it| it.has_number_of(sent));
+            if is_crowded && is_second && self.may_pass_for_evicted(reader, sent) {
+                continue;
+            }
             silent[why].push(sent);
         }
         let (mut missing, mut told) = (0, reader.counted + superseded + status.expired);
@@ -598,6 +604,14 @@ impl Books {
                 reader.counted
             );
         }
+    }
+
+    /// Whether neither a delivered fact's digest nor a date shows that a publication is new.
+    fn may_pass_for_evicted(&self, reader: &Reader, sent: &Sent) -> bool {
+        let mut seen = reader.seen.iter().map(|hash| &self.genuine[hash]);
+        let mut others = self.genuine.values().filter(|it| it.hash != sent.hash);
+        !seen.any(|it| it.has_number_of(sent))
+            && others.any(|it| it.has_sequence_of(sent) && it.date >= sent.date)
     }
 
     pub fn balance_routes(&self) {
