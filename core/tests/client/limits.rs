@@ -78,8 +78,8 @@ fn a_fact_beyond_a_limit_is_reported_once() {
     assert_eq!(stream, "1, skipped 2..2, 3, 4, *2");
 }
 
-#[test]
-fn a_copy_of_a_delivered_fact_is_no_loss_at_a_full_duplicate_table() {
+/// Returns a node that has delivered number 1, and whose full duplicate table has forgotten it.
+fn node_with_a_full_duplicate_table() -> Node {
     let config = config(|l| (l.dedup_entries, l.order_max_buffer) = (8, 4));
     let mut node = Node::with(config, 1, open());
     node.seq(at(1), 0, 1);
@@ -100,9 +100,29 @@ fn a_copy_of_a_delivered_fact_is_no_loss_at_a_full_duplicate_table() {
         node.words().join(", "),
         "1, 1, 2, 3, 4, 5, dropped dedup_full 1"
     );
+    node
+}
+
+#[test]
+fn a_copy_of_a_delivered_fact_is_no_loss_at_a_full_duplicate_table() {
+    let mut node = node_with_a_full_duplicate_table();
     node.seq(at(2000), 0, 1);
     node.time(at(4000));
     assert_eq!(node.words(), [""; 0]);
+}
+
+#[test]
+fn another_payload_under_a_delivered_number_is_a_loss_at_a_full_duplicate_table() {
+    let mut node = node_with_a_full_duplicate_table();
+    let other = Fact {
+        value: 99,
+        ..Fact::numbered(1)
+    };
+    node.fact(at(2000), 0, other);
+    // Its copy does not count again.
+    node.fact(at(2000), 0, other);
+    node.time(at(4000));
+    assert_eq!(node.words(), ["dropped dedup_full 1"]);
 }
 
 #[test]

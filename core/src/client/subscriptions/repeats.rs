@@ -112,6 +112,11 @@ impl Repeats {
         })
     }
 
+    /// Whether a digest shows that a fact is a conflict, or may prove to be one when decrypted.
+    pub(super) fn may_conflict(&self, fact: &Fact) -> bool {
+        matches!(self.judge(fact), Some(Repeat::Conflict | Repeat::Undecided))
+    }
+
     /// Whether an undecided repeat is a conflict. It is a copy if either payload is still unknown.
     pub(super) fn differs(&self, key: &LaneKey, repeat: &Delivery) -> bool {
         let first = self

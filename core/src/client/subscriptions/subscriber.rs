@@ -313,7 +313,12 @@ impl Subscriber {
         let Offer { epoch, seq, .. } = fact.offer;
         let is_reported = (self.lanes).is_reported(&cx.shared.resting, &fact.key, epoch, seq);
         // After an early eviction from the duplicate table, only the lane recognises a copy.
-        if fact.offer.copy_possible && is_reported && !self.stream.drops.is_withdrawn(fact.id) {
+        // It goes by the number, so a digest that shows another publication overrules it.
+        if fact.offer.copy_possible
+            && is_reported
+            && !self.stream.drops.is_withdrawn(fact.id)
+            && !self.repeats.may_conflict(fact)
+        {
             // A `latest_only` lane cannot tell a copy from a fact that a newer one has overtaken.
             if reason.is_some() && self.lanes.is_latest_only() {
                 self.superseded += 1;
