@@ -96,7 +96,8 @@ impl Sender {
         self.links.insert(link, queue);
     }
 
-    /// Fails the replies and the unsent messages of a link. An unanswered question may have arrived.
+    /// Fails the replies and the unsent messages of a link. An unanswered question may have
+    /// arrived.
     pub(in crate::client) fn remove_link(&mut self, link: LinkId) {
         let Some(queue) = self.links.remove(&link) else {
             return;

@@ -8,6 +8,8 @@ use alloc::vec::Vec;
 use core::task::Poll;
 
 use super::Client;
+#[cfg(doc)]
+use crate::Ready;
 use crate::call::{self, CallError, MAX_BODY, Request, RequestId, Response, ServiceId};
 use crate::client::calls::{Address, Envelope, Kind};
 use crate::journal::record;
