@@ -7,9 +7,8 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::time::Duration;
 
-use tidings_common::node::Driver;
-
 use crate::Node;
+use crate::engine::Lifecycle;
 
 /// A yield alone would keep the runtime busy, which stops a paused clock.
 const PAUSE: Duration = Duration::from_millis(1);
@@ -35,7 +34,7 @@ impl Node {
 
     /// Lets the node's tasks and timers run.
     pub(crate) async fn pause(&self) {
-        if self.is_closed() {
+        if self.engine().lock().lifecycle != Lifecycle::Running {
             return tokio::task::yield_now().await;
         }
         // If the node's runtime is dropped meanwhile, a task ends where a bare timer would panic.

@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use tidings::call::{Call, CallError};
 use tidings_common::NodeSettings;
-use tidings_common::node::Driver as Steps;
-use tidings_common::requests::OpenService;
+use tidings_common::requests::{NodeHandle, OpenService};
 
 use super::abandoned::AbandoningDriver;
 use crate::kit::{Kit, TIMEOUT, id, key, realm, reserve_port, until};
@@ -32,7 +31,9 @@ macro_rules! __finishing {
 }
 
 /// Half of the requests are answered, and the others never read.
-pub fn finish_delivers_replies_and_refuses_unread_requests<D: AbandoningDriver<Node: Steps>>(
+pub fn finish_delivers_replies_and_refuses_unread_requests<
+    D: AbandoningDriver<Node: NodeHandle>,
+>(
     driver: D,
 ) {
     let kit = Kit::new(&driver);
@@ -41,7 +42,7 @@ pub fn finish_delivers_replies_and_refuses_unread_requests<D: AbandoningDriver<N
     let service = driver.serve(&node, PROCEDURE).unwrap();
     scope(|scope| {
         let calls = Vec::from_iter((0..100).map(|_| call(scope, &driver, &caller, TIMEOUT)));
-        let open = || node.lock_client(|client| client.memory().line("calls").unwrap().used);
+        let open = || node.with_client(|client, _| client.memory().line("calls").unwrap().used);
         until("the requests arrive", || open() == 100);
         for _ in 0..50 {
             driver.next_call(&service).unwrap().reply("").unwrap();
@@ -57,7 +58,7 @@ pub fn finish_delivers_replies_and_refuses_unread_requests<D: AbandoningDriver<N
 }
 
 /// The node replies and finishes while it waits to dial again.
-pub fn a_reply_outlasts_its_link<D: AbandoningDriver<Node: Steps>>(driver: D) {
+pub fn a_reply_outlasts_its_link<D: AbandoningDriver<Node: NodeHandle>>(driver: D) {
     let kit = Kit::new(&driver);
     let station = kit.station(1);
     let [node, caller] = [2, 3].map(|part| kit.node(part, &[&station]));
@@ -65,7 +66,7 @@ pub fn a_reply_outlasts_its_link<D: AbandoningDriver<Node: Steps>>(driver: D) {
     scope(|scope| {
         let call = call(scope, &driver, &caller, TIMEOUT);
         let request = driver.next_call(&service).unwrap();
-        node.poll_client(|client, now| client.reconnect(now));
+        node.with_client(|client, now| client.reconnect(now));
         request.reply("late").unwrap();
         driver.finish(&node).unwrap();
         assert_eq!(call.join().unwrap().unwrap(), b"late");
@@ -99,7 +100,9 @@ pub fn a_reply_without_a_station_does_not_fail_finish<D: AbandoningDriver>(drive
 }
 
 /// The station is away until `finish` has begun.
-pub fn finish_waits_for_the_sends_of_other_threads<D: AbandoningDriver<Node: Steps>>(driver: D) {
+pub fn finish_waits_for_the_sends_of_other_threads<D: AbandoningDriver<Node: NodeHandle>>(
+    driver: D,
+) {
     let (kit, (at, _reserved)) = (Kit::new(&driver), reserve_port());
     let start = || {
         driver

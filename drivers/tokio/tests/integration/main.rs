@@ -17,6 +17,7 @@ mod hub;
 mod hub_example;
 #[cfg(feature = "hub")]
 mod hub_holding;
+#[cfg(feature = "files")]
 mod one_thread;
 #[cfg(feature = "files")]
 mod open;

@@ -6,7 +6,9 @@ use std::sync::{Arc, mpsc};
 use std::task::Poll;
 use std::time::Duration;
 
+use tidings::ClientLimits;
 use tidings::call::{Call, CallError};
+use tidings_common::requests::NodeHandle;
 use tidings_tokio::{Node, Service, StationServer};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep, timeout};
@@ -106,6 +108,55 @@ fn finish_waits_for_the_outcome_of_a_send_but_not_for_its_task() {
         begin(send.as_mut()).await;
         timeout(TIMEOUT, node.finish()).await.unwrap().unwrap();
         send.await.unwrap();
+    });
+}
+
+#[test]
+fn finish_waits_for_a_send_that_has_no_room_yet() {
+    with_remote(|remote| async move {
+        let mut limits = ClientLimits::default();
+        limits.tickets = 2;
+        let node = up(node(2, &remote.station).configure(|it| it.limits(limits))).await;
+        let mut tasks = Vec::new();
+        for number in 0..20 {
+            let node = node.clone();
+            let mut send = Box::pin(async move { node.send(TOPIC, &number).await });
+            begin(send.as_mut()).await;
+            tasks.push(tokio::spawn(send));
+        }
+        node.finish().await.unwrap();
+        for task in tasks {
+            task.await.unwrap().unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_node_reconnects_while_a_loop_repeats_its_failed_call() {
+    with_remote(|remote| async move {
+        let (node, began) = (up(node(4, &remote.station)).await, Instant::now());
+        node.with_client(|client, now| client.reconnect(now));
+        while node.call(&echo()).await != Err(CallError::NoResponder) {
+            assert!(began.elapsed() < TIMEOUT);
+        }
+    });
+}
+
+#[test]
+fn a_loop_of_waits_that_end_at_once_lets_other_tasks_run() {
+    with_remote(|remote| async move {
+        let node = up(node(2, &remote.station)).await;
+        for method in ["flush", "connected", "ready_to_publish"] {
+            let other = tokio::spawn(async {});
+            for _ in 0..1000 {
+                match method {
+                    "flush" => node.flush().await.unwrap(),
+                    "connected" => _ = node.connected(1, TIMEOUT).await.unwrap(),
+                    _ => node.ready_to_publish().await,
+                }
+            }
+            assert!(other.is_finished(), "{method}");
+        }
     });
 }
 
