@@ -1,5 +1,5 @@
-//! The last part of rule 11: "A reply that is given in time arrives, if the caller waits on an
-//! unbroken link, and the service has a link to that station or finishes well before the deadline."
+//! The last part of rule 11: "A timely reply arrives, if the caller waits on an unbroken link, and
+//! the service has a link to that station or finishes well before the deadline."
 //!
 //! The journals show when each link has existed, and the world whether bytes could pass on it. A
 //! crash or a plain `close` ends a service's links, and so excuses its last replies. A `finish`
