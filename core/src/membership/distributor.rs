@@ -36,8 +36,10 @@ pub use self::config::{DistributorConfig, Restriction};
 use self::derived::{Access, DerivedKeys};
 use self::keys::GroupKeys;
 pub use self::pull::Pull;
+use self::pull::parts_of_range;
 pub(crate) use self::pull::{Procedure, RANGE_PERIODS, org_of};
 pub use self::secret::DistributorSecret;
+pub(crate) use self::storage::Answer;
 pub use self::storage::KeySnapshot;
 use self::storage::{Secret, Storage};
 use crate::base::settled_clock::EXPIRY_HELD;
@@ -235,7 +237,7 @@ impl Distributor {
     }
 
     /// Returns the answers that have waited for this snapshot.
-    pub(crate) fn handle_stored(&mut self, snapshot: &KeySnapshot) -> Vec<(RequestId, Secret)> {
+    pub(crate) fn handle_stored(&mut self, snapshot: &KeySnapshot) -> Vec<(RequestId, Answer)> {
         let storage = self.storage.as_mut();
         storage.map_or_else(Vec::new, |storage| storage.handle_stored(snapshot.revision))
     }
@@ -336,7 +338,7 @@ impl Distributor {
         pull: &AuthorizedPull,
         membership: Found,
         entropy: &mut Entropy,
-    ) -> Result<Option<Secret>, &'static str> {
+    ) -> Result<Option<Answer>, &'static str> {
         use UnopenedReason::{MembershipUnknown, NoDistributor, NotAMember};
         let prefix = &pull.prefix;
         let member = pull
@@ -358,7 +360,12 @@ impl Distributor {
             },
         };
         let periods = periods.map_err(|reason| self.count(prefix, reason.text()))?;
-        let answer = self.encode_answer(prefix, &periods);
+        let answer = Answer {
+            whole: self.encode_answer(prefix, &periods),
+            parts: parts_of_range(&periods, pull.which)
+                .map(|part| self.encode_answer(prefix, part))
+                .collect(),
+        };
         let revision = self.keys.revision_of(prefix, &periods);
         let answer = match &mut self.storage {
             Some(storage) if !storage.has(revision) => {

@@ -15,6 +15,7 @@ mod driving;
 mod flash;
 mod idle;
 mod mobile;
+mod old_keys;
 mod own_loop;
 mod positions;
 mod presence;

@@ -64,7 +64,8 @@ pub struct StationLimits {
     pub answers: usize,
     /// Anycast publications queued per link. Default 64. All queues together may use an additional
     /// eighth of `ring_bytes`. If no subscriber has room, the refusal is `queue_full`.
-    /// On a link with batch signatures, a publication first waits for up to 1 s.
+    /// On a link with batch signatures, a publication first waits for up to 1 s. One that exceeds
+    /// the whole eighth is refused with `too_large`.
     ///
     /// The requests of calls may use another eighth while they wait for a busy target.
     pub ones_per_link: usize,

@@ -178,6 +178,7 @@ impl Caller {
             realm,
             topic: call::request_topic(target),
             payload: payload.into(),
+            fallbacks: Vec::new(),
             created: now,
             ttl_ms,
             kind: Kind::Question(*id),

@@ -71,6 +71,7 @@ impl ReturnAddress {
             realm: self.realm,
             topic: call::answer_topic(self.caller, &self.id[..8]),
             payload: message.encode().into(),
+            fallbacks: Vec::new(),
             created: now,
             ttl_ms: ttl_until(now, self.deadline),
             kind: Kind::Answer,
@@ -97,7 +98,7 @@ impl OpenRequest {
         true
     }
 
-    fn reply(self, now: Now, response: Response<'_>, entropy: &mut Entropy) -> Envelope {
+    fn reply(&self, now: Now, response: Response<'_>, entropy: &mut Entropy) -> Envelope {
         let (id, nonce) = (&self.to.id, &call::draw(entropy));
         let ct = &self.key.seal(nonce, &response.encode());
         self.to.envelope(now, Message::Reply { id, nonce, ct })
@@ -328,16 +329,26 @@ impl Responder {
     }
 
     /// Seals the reply to a request. Returns `None` if it was answered or has timed out.
+    ///
+    /// `fallbacks` are shorter bodies, as for [`Envelope::fallbacks`].
     pub(in crate::client) fn reply(
         &mut self,
         now: Now,
         id: RequestId,
         response: Response<'_>,
+        fallbacks: &[&[u8]],
         entropy: &mut Entropy,
     ) -> Option<Envelope> {
         let (_, request) = self.close(id)?;
         self.deadlines.cancel(Some(request.to.deadline), id);
-        (now.mono < request.to.deadline).then(|| request.reply(now, response, entropy))
+        (now.mono < request.to.deadline).then(|| {
+            let mut reply = request.reply(now, response, entropy);
+            for body in fallbacks {
+                let shorter = request.reply(now, Response::Success(body), entropy);
+                reply.fallbacks.push(shorter.payload);
+            }
+            reply
+        })
     }
 
     pub(in crate::client) fn poll_timeout(&self) -> Option<Instant> {

@@ -152,7 +152,7 @@ impl Sender {
             }
             let mut held = Vec::new();
             while queue.unanswered.len() < WINDOW
-                && let Some(queued) = queue.waiting.pop_front()
+                && let Some(mut queued) = queue.waiting.pop_front()
             {
                 if is_expired_answer(&queued.envelope, now) {
                     self.results
@@ -180,6 +180,9 @@ impl Sender {
                 });
                 match sent {
                     Ok(id) => drop(queue.unanswered.insert(id, queued)),
+                    Err(CallError::TooLarge) if queued.envelope.shorten() => {
+                        queue.waiting.push_front(queued);
+                    }
                     Err(error) => self.results.push_back(queue.fail(&queued.envelope, error)),
                 }
             }
@@ -199,7 +202,7 @@ impl Sender {
         answer: &Published,
         retries_itself: impl FnOnce(&MessageId) -> bool,
     ) -> Option<()> {
-        use PublishRefusal::{QueueFull, WindowFull};
+        use PublishRefusal::{QueueFull, TooLarge, WindowFull};
         let queue = self.links.get_mut(&link)?;
         let mut queued = queue.unanswered.remove(&answer.id)?;
         let may_retry = queued.retries < MAX_RETRIES
@@ -214,6 +217,7 @@ impl Sender {
                 queued.retries += 1;
                 queue.delayed.insert((at, answer.id), queued);
             }
+            Some(TooLarge) if queued.envelope.shorten() => queue.waiting.push_front(queued),
             reason => {
                 let error = reason.map_or(CallError::NoResponder, CallError::PublishRefused);
                 self.results.push_back(queue.fail(&queued.envelope, error));

@@ -4,6 +4,7 @@
 //! `FrameSink` lets these modules send frames without depending on the client's links.
 
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use bytes::Bytes;
 
@@ -22,6 +23,8 @@ pub(in crate::client) struct Envelope {
     pub(in crate::client) realm: RealmId,
     pub(in crate::client) topic: String,
     pub(in crate::client) payload: Bytes,
+    /// Shorter payloads for a link on which `payload` is too large. The longest comes last.
+    pub(in crate::client) fallbacks: Vec<Bytes>,
     pub(in crate::client) created: Now,
     pub(in crate::client) ttl_ms: u32,
     pub(in crate::client) kind: Kind,
@@ -30,6 +33,15 @@ pub(in crate::client) struct Envelope {
 impl Envelope {
     pub(super) fn deadline(&self) -> Instant {
         self.created.mono.saturating_add_millis(self.ttl_ms.into())
+    }
+
+    /// Replaces the payload with the next shorter one. Returns false if there is none.
+    pub(in crate::client) fn shorten(&mut self) -> bool {
+        let Some(shorter) = self.fallbacks.pop() else {
+            return false;
+        };
+        self.payload = shorter;
+        true
     }
 }
 

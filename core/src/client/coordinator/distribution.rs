@@ -14,11 +14,11 @@ use alloc::vec::Vec;
 
 use super::Client;
 use super::purpose::{Purpose, Waiter};
-use crate::call::{Response, ServiceId};
+use crate::call::{RequestId, Response, ServiceId};
 use crate::code::{RecordRefusal, UnopenedReason};
 use crate::distributor::{
-    Distributor, DistributorConfig, DistributorSecret, DistributorStatus, KeySnapshot, NotReady,
-    Procedure,
+    Answer, Distributor, DistributorConfig, DistributorSecret, DistributorStatus, KeySnapshot,
+    NotReady, Procedure,
 };
 use crate::record::{Found, Query, RecordError, Stored};
 use crate::{ConfigError, NodeId, Now};
@@ -86,7 +86,7 @@ impl Client {
         self.advance_clock(now);
         if let Some(distributor) = self.distribution.distributor_of(snapshot.service) {
             for (request, answer) in distributor.handle_stored(snapshot) {
-                self.queue_reply(request, Response::Success(&answer));
+                self.queue_answer(request, &answer);
             }
             self.update_calls();
         }
@@ -266,7 +266,7 @@ impl Client {
                     None => Err(UnopenedReason::NoDistributor.text()),
                 };
                 match answer {
-                    Ok(Some(answer)) => self.queue_reply(request, Response::Success(&answer)),
+                    Ok(Some(answer)) => self.queue_answer(request, &answer),
                     Ok(None) => None,
                     Err(refusal) => self.queue_reply(request, Response::Failure(refusal)),
                 };
@@ -288,6 +288,11 @@ impl Client {
                 }
             }
         }
+    }
+
+    fn queue_answer(&mut self, request: RequestId, answer: &Answer) -> Option<()> {
+        let parts = Vec::from_iter(answer.parts.iter().map(|part| part.as_slice()));
+        self.queue_reply_with(request, Response::Success(&answer.whole), &parts)
     }
 
     fn advertisement_stored(&mut self, service: ServiceId, stored: Stored) {

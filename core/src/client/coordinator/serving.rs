@@ -109,7 +109,7 @@ impl Client {
 
     /// Like `queue_reply`, for one of the application's services. The body has `len` bytes.
     fn keep_reply(&mut self, request: RequestId, response: Response<'_>, len: usize) -> Option<()> {
-        let mut reply = self.seal_reply(request, response)?;
+        let mut reply = self.seal_reply(request, response, &[])?;
         if self.can_take_reply(len) {
             reply.kind = Kind::Reply(request);
             self.calls.sender.push(&reply);
@@ -123,16 +123,32 @@ impl Client {
 
     /// Returns `None` if the request is no longer open. The caller must then run `update_calls`.
     pub(super) fn queue_reply(&mut self, request: RequestId, response: Response<'_>) -> Option<()> {
-        let reply = self.seal_reply(request, response)?;
+        self.queue_reply_with(request, response, &[])
+    }
+
+    /// Like `queue_reply`, with shorter bodies for a link on which the response is too large. The
+    /// longest comes last.
+    pub(super) fn queue_reply_with(
+        &mut self,
+        request: RequestId,
+        response: Response<'_>,
+        fallbacks: &[&[u8]],
+    ) -> Option<()> {
+        let reply = self.seal_reply(request, response, fallbacks)?;
         self.calls.sender.push(&reply);
         Some(())
     }
 
-    fn seal_reply(&mut self, request: RequestId, response: Response<'_>) -> Option<Envelope> {
+    fn seal_reply(
+        &mut self,
+        request: RequestId,
+        response: Response<'_>,
+        fallbacks: &[&[u8]],
+    ) -> Option<Envelope> {
         self.entropy.refresh();
         self.calls
             .responder
-            .reply(self.now, request, response, &mut self.entropy)
+            .reply(self.now, request, response, fallbacks, &mut self.entropy)
     }
 
     /// Ends a service. The callers of its unread requests get `NoResponder`. Requests that were

@@ -10,7 +10,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::keyring::{KeySelector, read_question, write_question};
+use crate::keyring::{KeyPeriod, KeySelector, read_question, write_question};
 use crate::topic;
 use crate::wire::cbor::{Fields, Strict, Writer};
 
@@ -58,6 +58,19 @@ pub(crate) fn org_of(prefix: &str) -> Option<&str> {
 
 /// The most periods in an answer for history.
 pub(crate) const RANGE_PERIODS: usize = 256;
+/// The periods in each shorter answer for history. A period takes about 110 bytes.
+const PART_PERIODS: [usize; 3] = [1, 8, 64];
+
+/// The shorter parts of a range that have the requested period, the longest last.
+pub(super) fn parts_of_range(
+    range: &[KeyPeriod],
+    which: KeySelector,
+) -> impl Iterator<Item = &[KeyPeriod]> {
+    let is_requested = |period: &KeyPeriod| which == KeySelector::One(*period.key().id());
+    let place = range.iter().position(is_requested);
+    let lengths = PART_PERIODS.into_iter().filter(|len| *len < range.len());
+    lengths.filter_map(move |len| range.chunks(len).nth(place? / len))
+}
 
 /// The procedures of a distributor. Both take a [`Pull`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -22,6 +22,17 @@ const MAX_DEFERRED: usize = 1024;
 /// An encoded answer, or an encoded snapshot.
 pub(crate) type Secret = Zeroizing<Vec<u8>>;
 
+/// The encoded answer to a pull.
+pub(crate) struct Answer {
+    pub(crate) whole: Secret,
+    /// Answers with only a part of a range of history, for a station or a member that cannot take
+    /// the whole. Each has the requested key, and the longest comes last.
+    ///
+    /// Only a station with a link to the distributor reports that an answer is too large. If its
+    /// peer in a mesh refuses the answer, the pull times out.
+    pub(crate) parts: Vec<Secret>,
+}
+
 /// All keys of a distributor, for its driver to store.
 ///
 /// The bytes are secret. They are wiped on drop, and hidden from `Debug` output.
@@ -50,7 +61,7 @@ pub(super) struct Storage {
     /// The revision of the last stored snapshot.
     stored: u64,
     /// Each answer with the revision that it waits for.
-    deferred: Vec<(u64, RequestId, Secret)>,
+    deferred: Vec<(u64, RequestId, Answer)>,
 }
 
 impl Storage {
@@ -63,14 +74,14 @@ impl Storage {
         &mut self,
         revision: u64,
         request: RequestId,
-        answer: Secret,
+        answer: Answer,
     ) -> Option<()> {
         (self.deferred.len() < MAX_DEFERRED)
             .then(|| self.deferred.push((revision, request, answer)))
     }
 
     /// Returns the answers that a stored snapshot releases.
-    pub(super) fn handle_stored(&mut self, revision: u64) -> Vec<(RequestId, Secret)> {
+    pub(super) fn handle_stored(&mut self, revision: u64) -> Vec<(RequestId, Answer)> {
         self.stored = self.stored.max(revision);
         let released = self
             .deferred
