@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 
+use super::service::Label;
 use crate::rules::sequences::SequenceNumber;
 use crate::wire::SKEW_MS;
 use crate::{Delivery, Item, NodeId, Notice, Now, Publish, RealmId, SequenceId, WallMs};
@@ -60,16 +61,13 @@ pub struct Fact {
 impl Fact {
     /// Describes a delivered fact.
     pub fn of(delivery: &Delivery) -> Self {
+        let Label { realm, of, seq } = Label::of_delivery(delivery);
         let date = delivery.published_at();
         let life = delivery.expires_at().since(date).unsigned_abs();
         Self {
-            realm: delivery.realm(),
-            of: SequenceId {
-                publisher: delivery.publisher(),
-                topic: delivery.topic().into(),
-                epoch: delivery.epoch().unwrap_or(0),
-            },
-            seq: delivery.seq(),
+            realm,
+            of,
+            seq,
             date,
             ttl_ms: delivery.has_ttl.then(|| life.saturating_sub(SKEW_MS)),
             is_anycast: delivery.anycast(),

@@ -50,7 +50,14 @@ impl Label {
     }
 
     pub(crate) fn of_delivery(delivery: &Delivery) -> Self {
-        let super::Fact { realm, of, seq, .. } = super::Fact::of(delivery);
-        Self { realm, of, seq }
+        Self {
+            realm: delivery.realm(),
+            of: SequenceId {
+                publisher: delivery.publisher(),
+                topic: delivery.topic().into(),
+                epoch: delivery.epoch().unwrap_or(0),
+            },
+            seq: delivery.seq(),
+        }
     }
 }

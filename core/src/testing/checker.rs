@@ -225,18 +225,14 @@ impl Checker {
         let (facts, readers) = (&mut self.facts, &mut self.readers);
         let host = (run, self.runs[run.0].node);
         match entry {
-            Entry::Published(ticket, fact) => {
-                if let Some(ticket) = ticket {
-                    self.submissions
-                        .publish((run, ticket), facts.add(fact.clone()));
-                }
-                facts.publish(at, fact, ticket.map(|it| (run, it)));
-            }
+            Entry::Published(ticket, fact) => facts.publish(at, fact, ticket.map(|it| (run, it))),
             Entry::Settled(ticket, is_accepted) => {
-                self.submissions.settle((run, ticket), is_accepted);
-                facts.settle(at, (run, ticket), is_accepted);
+                let fact = facts.settle(at, (run, ticket), is_accepted);
+                if let Some(fact) = fact.filter(|_| !is_accepted) {
+                    self.submissions.fail(fact);
+                }
             }
-            Entry::Submission(entry) => self.submissions.read(run, at, entry),
+            Entry::Submission(entry) => self.submissions.read(run, at, entry, facts),
             Entry::Service(entry) => {
                 if let ServiceEntry::Decided(label, decision) = &entry {
                     self.submissions.decide(label, *decision);

@@ -11,5 +11,5 @@ mod whole_test_of_the_manual;
 const DEFAULT_SEEDS: u64 = 1;
 
 fn seeds() -> std::ops::Range<u64> {
-    0..std::env::var("TIDINGS_AUDIT_SEEDS").map_or(DEFAULT_SEEDS, |it| it.parse().unwrap())
+    crate::seeds("TIDINGS_AUDIT_SEEDS", DEFAULT_SEEDS)
 }

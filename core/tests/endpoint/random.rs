@@ -13,24 +13,15 @@ mod plan;
 mod run;
 mod wide;
 
-use std::ops::Range;
-
 use self::plan::{Commits, Plan, Realm, Role, Step, TOPICS, Who};
 use self::run::{Failure, run};
 
-const DEFAULT_SEEDS: Range<u64> = 0..10;
-
-fn seeds() -> Range<u64> {
-    let Ok(text) = std::env::var("TIDINGS_RANDOM_SEEDS") else {
-        return DEFAULT_SEEDS;
-    };
-    let (first, end) = text.split_once("..").unwrap_or(("0", &text));
-    first.parse().unwrap()..end.parse().unwrap()
-}
+const SEEDS_VARIABLE: &str = "TIDINGS_RANDOM_SEEDS";
+const DEFAULT_SEEDS: u64 = 10;
 
 #[test]
 fn random_runs_keep_the_promise() {
-    all_pass(wide::draw, seeds());
+    all_pass(wide::draw, crate::seeds(SEEDS_VARIABLE, DEFAULT_SEEDS));
 }
 
 #[test]

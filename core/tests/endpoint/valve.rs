@@ -127,9 +127,7 @@ fn a_device_that_boots_in_1970_has_its_setting_and_its_orders_within_seconds() {
 
 #[test]
 fn a_device_gets_each_order_once_through_faults_and_power_cuts() {
-    let seeds =
-        std::env::var("TIDINGS_VALVE_SEEDS").map_or(DEFAULT_SEEDS, |it| it.parse().unwrap());
-    for seed in 0..seeds {
+    for seed in crate::seeds("TIDINGS_VALVE_SEEDS", DEFAULT_SEEDS) {
         println!("seed {seed}");
         let mut site = Site::new();
         site.bed.start_faults(seed);

@@ -98,7 +98,7 @@ pub(super) struct Facts {
     by_number: BTreeMap<Number, Vec<FactId>>,
     /// When each number has first reached each node.
     arrivals: BTreeMap<(NodeId, Number), Moment>,
-    unsettled: Vec<((Run, Ticket), FactId)>,
+    unsettled: BTreeMap<(Run, Ticket), FactId>,
 }
 
 impl Facts {
@@ -134,7 +134,9 @@ impl Facts {
     pub(super) fn publish(&mut self, at: Moment, fact: Fact, ticket: Option<(Run, Ticket)>) {
         let id = self.add(fact);
         self.all[id.0].published.get_or_insert(at);
-        self.unsettled.extend(ticket.map(|ticket| (ticket, id)));
+        if let Some(ticket) = ticket {
+            self.unsettled.insert(ticket, id);
+        }
     }
 
     /// Records that an outbox has numbered a fact, or signed it with these dates.
@@ -146,13 +148,23 @@ impl Facts {
         id
     }
 
-    pub(super) fn settle(&mut self, at: Moment, ticket: (Run, Ticket), is_accepted: bool) {
-        if let Some(index) = self.unsettled.iter().rposition(|(it, _)| *it == ticket) {
-            let (_, id) = self.unsettled.remove(index);
-            if is_accepted {
-                self.accept(at, id);
-            }
+    /// The fact of a ticket whose client has yet to report the outcome.
+    pub(super) fn unsettled(&self, ticket: (Run, Ticket)) -> Option<FactId> {
+        self.unsettled.get(&ticket).copied()
+    }
+
+    /// Records the outcome of a ticket, and returns its fact.
+    pub(super) fn settle(
+        &mut self,
+        at: Moment,
+        ticket: (Run, Ticket),
+        is_accepted: bool,
+    ) -> Option<FactId> {
+        let id = self.unsettled.remove(&ticket)?;
+        if is_accepted {
+            self.accept(at, id);
         }
+        Some(id)
     }
 
     pub(super) fn accept(&mut self, at: Moment, id: FactId) {

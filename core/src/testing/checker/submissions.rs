@@ -8,9 +8,8 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::facts::{FactId, Number, number};
+use super::facts::{FactId, Facts, Number, number};
 use super::{Checker, Moment, State, Violation};
-use crate::Ticket;
 use crate::code::PublishRefusal;
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::journal::{Fact, Label, Run, SubmissionEntry, Submitted};
@@ -23,8 +22,6 @@ const ROUNDING_MS: u64 = 1_000;
 #[derive(Debug, Default)]
 pub(super) struct Submissions {
     all: BTreeMap<(Run, u64), Submission>,
-    /// The publications whose client has yet to report their outcome.
-    tickets: BTreeMap<(Run, Ticket), FactId>,
     /// The publications for which their client has reported a failure.
     failed: BTreeSet<FactId>,
     /// What any station has admitted, and what one has refused because it is at a limit.
@@ -42,11 +39,11 @@ struct Submission {
 }
 
 impl Submissions {
-    pub(super) fn read(&mut self, run: Run, at: Moment, entry: SubmissionEntry) {
+    pub(super) fn read(&mut self, run: Run, at: Moment, entry: SubmissionEntry, facts: &Facts) {
         match entry {
             SubmissionEntry::Made(id, request) => self.of(run, id).made = Some((at, request)),
             SubmissionEntry::Passed(id, ticket) => {
-                self.of(run, id).fact = self.tickets.get(&(run, ticket)).copied();
+                self.of(run, id).fact = facts.unsettled((run, ticket));
             }
             SubmissionEntry::Settled(id, result) => self.of(run, id).results.push((at, result)),
             SubmissionEntry::Closed(has_waited) => {
@@ -59,15 +56,9 @@ impl Submissions {
         self.all.entry((run, id)).or_default()
     }
 
-    /// Learns that a client has numbered a publication.
-    pub(super) fn publish(&mut self, ticket: (Run, Ticket), fact: FactId) {
-        self.tickets.insert(ticket, fact);
-    }
-
-    /// Learns the outcome that a client has reported to its endpoint.
-    pub(super) fn settle(&mut self, ticket: (Run, Ticket), is_accepted: bool) {
-        let fact = self.tickets.remove(&ticket);
-        self.failed.extend(fact.filter(|_| !is_accepted));
+    /// Learns that a client has reported the failure of a publication to its endpoint.
+    pub(super) fn fail(&mut self, fact: FactId) {
+        self.failed.insert(fact);
     }
 
     /// Learns what a station has decided about a publication.

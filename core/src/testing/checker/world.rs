@@ -58,6 +58,14 @@ struct FaultRecord {
     reach: Option<Reach>,
 }
 
+impl FaultRecord {
+    /// Whether the fault, or the recovery from it, has overlapped the time from `from` to `to`.
+    fn overlaps(&self, from: WallMs, to: WallMs) -> bool {
+        let lasts = |end: WallMs| from <= end.saturating_add(RECOVERY_MS);
+        self.from <= to && self.to.is_none_or(lasts)
+    }
+}
+
 #[derive(Debug)]
 struct Node {
     id: NodeId,
@@ -323,18 +331,14 @@ impl World {
 
     /// Whether an outage, or the recovery from one, has overlapped the time from `from` to `to`.
     pub(super) fn had_outage(&self, from: WallMs, to: WallMs) -> bool {
-        let lasts = |end: WallMs| from <= end.saturating_add(RECOVERY_MS);
-        (self.faults.iter())
-            .any(|it| it.fault == Fault::Outage && it.from <= to && it.to.is_none_or(lasts))
+        (self.faults.iter()).any(|it| it.fault == Fault::Outage && it.overlaps(from, to))
     }
 
     /// Like [`had_outage`](Self::had_outage), for any fault and any wrong clock.
     pub(super) fn had_fault(&self, from: WallMs, to: WallMs) -> bool {
-        let lasts = |end: WallMs| from <= end.saturating_add(RECOVERY_MS);
         self.faults.iter().any(|it| match it.fault {
-            _ if to < it.from => false,
-            Fault::Clock { host, .. } => self.had_wrong_clock(&[host], from, to),
-            _ => it.to.is_none_or(lasts),
+            Fault::Clock { host, .. } => it.from <= to && self.had_wrong_clock(&[host], from, to),
+            _ => it.overlaps(from, to),
         })
     }
 
@@ -406,7 +410,8 @@ impl World {
 
     /// Whether a restore, or the recovery from one, has overlapped the time from `from` to `to`.
     pub(super) fn had_restore(&self, from: WallMs, to: WallMs) -> bool {
-        (self.restores()).any(|(_, at)| at <= to && from <= at.saturating_add(RECOVERY_MS))
+        (self.faults.iter())
+            .any(|it| matches!(it.fault, Fault::Restore(_)) && it.overlaps(from, to))
     }
 
     /// Whether a restore may have removed a fact by `date`.

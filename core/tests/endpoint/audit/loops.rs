@@ -42,8 +42,8 @@ fn assert_fails(habit: Habit, texts: [&str; 2]) {
         assert!(is_expected, "{habit:?}, seed {seed}: {error}");
         failures += 1;
     }
-    println!("{habit:?} fails {failures} of {} seeds", seeds().end);
-    assert!(failures > seeds().end / 2, "{habit:?} passes");
+    println!("{habit:?} fails {failures} of {} seeds", seeds().count());
+    assert!(failures > seeds().count() / 2, "{habit:?} passes");
 }
 
 #[track_caller]

@@ -136,9 +136,8 @@ fn site(seed: u64) -> Site<Chip> {
 
 #[test]
 fn stored_facts_survive_a_chip_that_fails_and_loses_power() {
-    let seeds = std::env::var("TIDINGS_CHIP_SEEDS").map_or(DEFAULT_SEEDS, |it| it.parse().unwrap());
     let mut totals = [0; 5];
-    for seed in 0..seeds {
+    for seed in crate::seeds("TIDINGS_CHIP_SEEDS", DEFAULT_SEEDS) {
         println!("seed {seed}");
         let mut site = site(seed);
         site.bed.start_faults(seed);

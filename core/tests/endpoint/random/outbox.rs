@@ -16,10 +16,7 @@ const OUTAGES_S: [u32; 8] = [0, 0, 1, 5, 60, 540, 720, 1_200];
 
 /// These runs are long, so there are fewer of them unless the variable selects the seeds.
 fn seeds() -> Range<u64> {
-    match std::env::var_os("TIDINGS_RANDOM_SEEDS") {
-        Some(_) => super::seeds(),
-        None => 0..3,
-    }
+    crate::seeds(super::SEEDS_VARIABLE, 3)
 }
 
 fn choose<T: Copy>(site: &mut Site, all: &[T]) -> T {
