@@ -1,12 +1,12 @@
 //! A stored position says which realm and filter it is for.
 
-use tidings::code::GapReason;
+use tidings::code::{CloseReason, GapReason};
 use tidings::endpoint::Store;
 use tidings::testbed::{Host, Testbed};
-use tidings::wire::Positions;
+use tidings::wire::{Frame, Goodbye, Positions};
 use tidings::{Duration, Misuse, Notice, RealmId, Sources, Subscribe, SubscriptionId};
 
-use crate::driver::Driver;
+use crate::driver::{Driver, STATION};
 
 const SECONDS: Duration = Duration::from_secs(10);
 const ALL: &str = "demo/acme/**";
@@ -237,4 +237,33 @@ fn a_reader_has_its_filter_until_its_last_position_is_stored() {
     assert_eq!(driver.node.filter_of(reader), Some("demo/*"));
     driver.store();
     assert_eq!(driver.node.filter_of(reader), None);
+}
+
+#[test]
+fn a_first_position_is_stored_although_the_link_has_ended_directly_after_the_acceptance() {
+    let mut driver = Driver::new(false, |settings| settings);
+    driver.run();
+    let request = open_request("demo", "demo/*").committing();
+    driver.node.read_with(driver.now, request).unwrap();
+    while driver.step() {}
+    assert!(driver.serve() && driver.read() && driver.stores.is_empty());
+    let (reason, detail, mut goodbye) = (CloseReason::Normal, "", Vec::new());
+    Frame::Goodbye(Goodbye { detail, reason }).encode_framed(&mut goodbye);
+    driver.node.received(driver.now, STATION, &goodbye);
+    driver.exchange();
+    driver.store();
+    let position = driver.positions.pop().expect("no position was stored");
+
+    // The node crashes, and a fact comes while it is down.
+    let Driver { mut bed, host, .. } = driver;
+    bed.stop(host);
+    let office = bed.add_node();
+    let sent = bed.with(office, |node, now| node.submit(now, "demo/a", &1));
+    sent.unwrap();
+    bed.restart(host);
+    let request = open_request("demo", "demo/*").resume_from(&position);
+    let read = bed.with(host, |node, now| node.read_with(now, request.unwrap()));
+    read.unwrap();
+    bed.run_for(SECONDS);
+    assert_eq!(bed.facts(host).len(), 1);
 }

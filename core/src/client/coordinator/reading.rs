@@ -36,6 +36,11 @@ impl Client {
         self.subscriptions.get(id).is_none_or(|s| s.is_drained())
     }
 
+    /// Whether a station has ever accepted a subscription, even if none carries it now.
+    pub(crate) fn was_accepted(&self, id: SubscriptionId) -> bool {
+        self.subscriptions.get(id).is_some_and(|s| s.was_accepted())
+    }
+
     /// Whether every configured station has refused a subscription in its latest answer.
     pub(crate) fn is_refused_everywhere(&self, id: SubscriptionId) -> bool {
         self.upstream.refusals(id) >= self.config.stations.len()

@@ -51,6 +51,10 @@ impl StreamStart {
         self.accepted_at.get_or_insert(now);
     }
 
+    pub(super) fn was_accepted(&self) -> bool {
+        self.accepted_at.is_some()
+    }
+
     /// Notes a verified fact of the stream.
     #[inline]
     pub(super) fn handle_fact(&mut self, fact: &Fact) {

@@ -120,6 +120,10 @@ impl Subscriber {
         self.commits.handle_accepted(now, offset);
     }
 
+    pub(crate) fn was_accepted(&self) -> bool {
+        self.lanes.start.was_accepted()
+    }
+
     /// Passes a fact to its lane. Returns false if the fact was dropped.
     pub(super) fn offer(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
         if self.commits.proofs.is_some() && fact.delivery.is_tally() {

@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 
 use super::Store;
 use super::waits::is_drained;
-use crate::reader::{Acceptance, Reader, SavePace};
+use crate::reader::{Reader, SavePace};
 use crate::wire::wrapper::Wrapper;
 use crate::{Client, Duration, Instant, Misuse, Notice, SubscriptionId};
 
@@ -216,9 +216,9 @@ impl Saver {
         self.has_commit || self.saved.is_none()
     }
 
-    /// A link can bring the acceptance, some facts and its own end between two polls.
+    /// A link can bring the acceptance and its own end between two polls, so a past one counts.
     fn has_started(&self, client: &Client) -> bool {
-        self.has_commit || self.reader.acceptance(client) == Acceptance::Accepted
+        self.has_commit || client.was_accepted(self.reader.id())
     }
 
     fn end(&mut self, client: &mut Client) {
