@@ -386,6 +386,15 @@ impl Checker {
         sorted(found)
     }
 
+    /// When the wait for something [`missing`](Self::missing) began. A reader with a backlog gets an
+    /// item long after its publication, and the application's time for it starts only then.
+    pub(crate) fn awaited_since(&self, missing: &Violation) -> WallMs {
+        let readers = self.readers.iter();
+        let of_node = readers.filter(|it| it.runs(self) && it.node(self) == missing.node);
+        let returns = of_node.filter_map(|it| Some(it.first_unconsumed()?.date));
+        returns.fold(missing.date, WallMs::max)
+    }
+
     /// Whether any fact has reached an application or a view, or any call has had a reply.
     pub fn has_checked_a_fact(&self, states: &[State]) -> bool {
         let has_value = |state: &State| state.views.iter().any(|view| !view.values.is_empty());

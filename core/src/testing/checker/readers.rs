@@ -108,6 +108,18 @@ impl Reader {
         })
     }
 
+    /// When the client returned the oldest fact or notice of loss that the application lacks.
+    pub(super) fn first_unconsumed(&self) -> Option<Moment> {
+        let facts = BTreeSet::from_iter(self.consumed.iter().filter_map(|(_, item)| item.fact()));
+        let first = self.returned.iter().find(|(_, item)| match item {
+            Item::Fact { id, .. } => !facts.contains(id),
+            Item::Notice(notice) => {
+                notice.is_loss() && self.notices().all(|(_, consumed)| *consumed != **notice)
+            }
+        });
+        first.map(|(at, _)| *at)
+    }
+
     pub(super) fn node(&self, checker: &Checker) -> NodeId {
         checker.runs[self.run.0].node
     }

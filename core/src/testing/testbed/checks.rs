@@ -182,13 +182,12 @@ impl Testbed {
                 None => states.push(state),
             }
         }
+        let since = |missing: &Violation| checker.awaited_since(missing).max(calm_since);
         match checker.missing(date, &states).first() {
-            Some(oldest) if date < oldest.date.max(calm_since).saturating_add(OVERDUE_MS) => {
-                Err(format!(
-                    "it is less than a minute since this was due: {}",
-                    oldest.text
-                ))
-            }
+            Some(oldest) if date < since(oldest).saturating_add(OVERDUE_MS) => Err(format!(
+                "it is less than a minute since this was due: {}",
+                oldest.text
+            )),
             _ => Ok(states),
         }
     }

@@ -75,6 +75,24 @@ fn an_application_may_hold_items_and_have_two_readers_of_one_filter() {
 }
 
 #[test]
+fn the_bed_does_not_settle_while_an_application_holds_the_last_item_of_an_old_backlog() {
+    let mut site = Site::new(HoldsItems);
+    site.run_for(MINUTE);
+    // They take the device a minute and a half.
+    let orders = Vec::from_iter(0..30);
+    for order in &orders {
+        site.send_order(*order);
+    }
+    let has_settled = (0..120).any(|_| {
+        site.run_for(MINUTE / 60);
+        site.bed.is_settled()
+    });
+    assert!(has_settled);
+    site.bed.check().unwrap();
+    assert_eq!(site.flash.orders, orders);
+}
+
+#[test]
 fn a_driver_may_count_from_its_boot_and_ask_about_power_at_any_step() {
     assert_right(&[CountsTimeFromBoot, AsksAboutPowerAfterWaking]);
 }
