@@ -8,9 +8,9 @@ use core::fmt::Display;
 use super::items::{Fact, Seen};
 use super::outbox::OutboxEvent;
 use super::{CallEntry, ServiceEntry, SubmissionEntry, Submitted, ViewState};
-use crate::latest::{Change, ViewId};
+use crate::latest::{Change, View, ViewId};
 use crate::{
-    Accepted, ClientLimits, Delivery, Item, NodeId, Now, Subscribe, SubscriptionId, Ticket,
+    Accepted, ClientLimits, Delivery, Item, NodeId, Notice, Now, Subscribe, SubscriptionId, Ticket,
 };
 
 /// Names the time from one start of a node to its stop.
@@ -85,6 +85,8 @@ pub enum Entry {
     ViewChanged(ViewId, Change),
     /// A view has told its application that it has no further change.
     ViewDrained(ViewState),
+    /// A view has begun a load, while these earlier losses were waiting for its application.
+    ViewLoading(ViewId, Vec<Notice>),
     /// The application has opened a view.
     ViewOpened(ViewId, Box<Subscribe>),
     /// A view has taken what has arrived, and has run its timers.
@@ -111,6 +113,12 @@ impl Entry {
 
     pub(crate) fn returned(id: SubscriptionId, item: &Item) -> Option<Self> {
         Some(Self::Returned(id, Seen::of(item)?))
+    }
+
+    /// Returns `None` unless the view has started a feed in place of `earlier_feed`.
+    pub(crate) fn loading(view: &View, earlier_feed: Option<SubscriptionId>) -> Option<Self> {
+        let is_new = earlier_feed != Some(view.feed()?);
+        is_new.then(|| Self::ViewLoading(view.id, view.peek().1.cloned().collect()))
     }
 
     pub(crate) fn queued(id: SubscriptionId, fact: &Delivery) -> Option<Self> {

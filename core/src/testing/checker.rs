@@ -278,9 +278,12 @@ impl Checker {
                 self.views
                     .update(run, id, |it| it.change(at, change, facts));
             }
+            Entry::ViewLoading(id, waiting) => {
+                self.views.update(run, id, |it| it.begin_load(waiting));
+            }
             Entry::ViewDrained(state) => {
                 self.views
-                    .update(run, state.id, |it| it.compare(at, &state, facts));
+                    .update(run, state.id, |it| it.handle_drained(at, &state, facts));
             }
             Entry::ViewUpdated(state) => {
                 self.views

@@ -76,7 +76,9 @@ impl Client {
         // Each view borrows the whole client, so the list is moved out during the update.
         let mut views = mem::take(&mut self.views.open);
         for view in &mut views {
+            record!(self, let feed = view.feed());
             let due = view.update(self.now, self);
+            record!(self, Entry::loading(view, feed.flatten()));
             self.views.due = soonest(self.views.due, due);
             if view.take_ready() {
                 self.actions.push_back(Action::Ready(Ready::View(view.id)));

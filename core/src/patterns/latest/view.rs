@@ -598,6 +598,12 @@ impl View {
         has_new_status.then_some(Change::Status(self.status))
     }
 
+    /// Each load has its own feed, by which a checker tells the loads apart.
+    #[cfg(feature = "testbed")]
+    pub(crate) fn feed(&self) -> Option<SubscriptionId> {
+        self.feed
+    }
+
     /// The values and the losses that wait, for a checker that must not affect later changes.
     #[cfg(feature = "testbed")]
     pub(crate) fn peek(

@@ -5,6 +5,7 @@
 //! last, so it cannot tell which of two concurrent writes is right.
 
 mod record;
+mod reports;
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -17,7 +18,7 @@ use super::refusals::check_source;
 use super::{Checker, OVERDUE_MS, SKEW_MS, State, Violation, World};
 use crate::code::DropReason;
 use crate::collections::btree::BTreeMap;
-use crate::journal::{Fact, ViewState};
+use crate::journal::Fact;
 use crate::{NodeId, Notice, Sources, Subscribe, WallMs};
 
 /// Checks each change that an application has taken, and the values of each calm period.
@@ -45,13 +46,11 @@ pub(super) fn check_changes(checker: &Checker) -> Vec<Violation> {
                     }
                     shown.insert(&known.fact.of.topic, known);
                 }
-                Taken::Removed(topic) => {
+                Taken::Removed(topic, losses) => {
+                    judge.losses = losses;
                     found.extend(judge.check_removal(topic, shown.remove(&**topic)));
                 }
-                Taken::Loss(notice) => {
-                    found.extend(judge.check_loss(notice));
-                    judge.losses.push(notice);
-                }
+                Taken::Loss(notice) => found.extend(judge.check_loss(notice)),
             }
         }
         check_calm_periods(judge, view, &mut found);
@@ -69,8 +68,9 @@ fn check_calm_periods<'a>(mut judge: Judge<'a>, view: &'a View, found: &mut Vec<
             if is_calm(at.date) && !next.is_some_and(|next| is_calm(next.date)) {
                 (judge.date, judge.clock) = (at.date, at.clock);
                 judge.due = at.date.saturating_sub(OVERDUE_MS);
+                judge.losses = &period.losses;
                 let before = found.len();
-                judge.check_state(view, &period.state, found);
+                judge.check_state(&period.values, found);
                 // The next periods would mostly repeat it.
                 if found.len() > before {
                     return;
@@ -86,9 +86,10 @@ pub(super) fn check_values(checker: &Checker, date: WallMs, states: &[State]) ->
     for view in checker.views.iter() {
         let of_run = states.iter().filter(|it| it.run == view.run);
         if let Some(state) = of_run.flat_map(|it| &it.views).find(|it| it.id == view.id) {
+            let losses = view.reports.of_load(state);
             let mut judge = Judge::new(checker, view);
-            (judge.date, judge.clock) = (date, state.clock);
-            judge.check_state(view, state, &mut found);
+            (judge.date, judge.clock, judge.losses) = (date, state.clock, &losses);
+            judge.check_state(&state.values, &mut found);
         }
     }
     found
@@ -101,7 +102,8 @@ struct Judge<'a> {
     request: &'a Subscribe,
     /// The publications on each topic of the filter, from any publisher.
     writes: BTreeMap<&'a str, Vec<&'a Known>>,
-    losses: Vec<&'a Notice>,
+    /// The reported losses that count at this time. See `reports`.
+    losses: &'a [Notice],
     date: WallMs,
     clock: WallMs,
     /// The view must have the writes that were accepted by this time.
@@ -123,7 +125,7 @@ impl<'a> Judge<'a> {
             node: checker.runs[view.run.0].node,
             request,
             writes,
-            losses: Vec::new(),
+            losses: &[],
             date: WallMs::new(0),
             clock: WallMs::new(0),
             due: WallMs::new(u64::MAX),
@@ -134,24 +136,18 @@ impl<'a> Judge<'a> {
         self.writes.get(topic).map_or(&[], |writes| writes)
     }
 
-    fn check_state(&mut self, view: &'a View, state: &'a ViewState, found: &mut Vec<Violation>) {
+    fn check_state(&self, values: &[Fact], found: &mut Vec<Violation>) {
         let world = &self.checker.world;
         // "What the promise assumes": clocks agree within five minutes.
         let is_clock_wrong = self.clock.since(self.date).unsigned_abs() > SKEW_MS;
         if is_clock_wrong || world.revoked(self.node).is_some_and(|at| at <= self.date) {
             return;
         }
-        self.losses = Vec::from_iter(&state.losses);
-        for (_, change) in &view.changes {
-            if let Taken::Loss(notice) = change {
-                self.losses.push(notice);
-            }
-        }
-        found.extend(state.values.iter().filter_map(|it| self.check_origin(it)));
+        found.extend(values.iter().filter_map(|it| self.check_origin(it)));
         let is_past = |write: &&Known| write.published.is_some_and(|at| at.date <= self.date);
         for (topic, writes) in &self.writes {
             let writes = &Vec::from_iter(writes.iter().copied().filter(is_past));
-            let value = state.values.iter().find(|it| it.of.topic == *topic);
+            let value = values.iter().find(|it| it.of.topic == *topic);
             found.extend(match value {
                 Some(value) => self.check_value(value, writes),
                 None => self.check_absence(topic, writes),
@@ -236,14 +232,15 @@ impl<'a> Judge<'a> {
     /// A view reports a loss if it cannot decrypt a value, or if it reaches a limit.
     fn has_reported(&self, topic: &str) -> bool {
         let names_topic =
-            |it: &&Notice| matches!(it, Notice::Unopened { of, .. } if of.topic == topic);
+            |it: &Notice| matches!(it, Notice::Unopened { of, .. } if of.topic == topic);
         self.has_reported_limit() || self.losses.iter().any(names_topic)
     }
 
-    /// "Current values": after a loss at a limit, a topic can have an older value or none.
+    /// "Current values": after a loss at a limit, a topic can have an older value or none until the
+    /// next load.
     fn has_reported_limit(&self) -> bool {
         use DropReason::{BytesFull, LanesFull};
-        let is_limit = |it: &&Notice| {
+        let is_limit = |it: &Notice| {
             matches!(
                 it,
                 Notice::Dropped {
@@ -255,11 +252,11 @@ impl<'a> Judge<'a> {
         self.losses.iter().any(is_limit)
     }
 
-    /// Whether a load may have found a refused fact in the place of `write`, and has reported that.
+    /// Whether the last load may have found a refused fact in place of `write`, and reported that.
     ///
     /// "Current values": if the sources refuse a fact's publisher, the topic keeps its value.
     fn is_hidden(&self, write: &Known, writes: &[&Known]) -> bool {
-        let is_report = |it: &&Notice| {
+        let is_report = |it: &Notice| {
             matches!(
                 it,
                 Notice::Dropped {

@@ -4,7 +4,7 @@ use tidings::latest::{Change, ViewId};
 use tidings::testbed::Testbed;
 use tidings::{Delivery, Notice, Sources, Subscribe};
 
-use super::{Scene, TOPIC, assert_says, date, fact, realm};
+use super::{Scene, TOPIC, assert_says, date, fact, id, realm};
 
 /// The desk has opened a view. Only a client can make its id, and the fact of a change.
 fn with_view() -> (Scene, ViewId, Delivery) {
@@ -18,7 +18,10 @@ fn with_view() -> (Scene, ViewId, Delivery) {
         node.latest(now, TOPIC, Sources::Open).unwrap()
     });
 
-    let (mut site, request) = (Scene::new(), Subscribe::new(realm(), TOPIC, Sources::Open));
+    let (mut site, request) = (
+        Scene::new(),
+        Subscribe::new(realm(), TOPIC, Sources::Invited),
+    );
     site.write(site.desk, 0, [Entry::ViewOpened(view, request.into())]);
     (site, view, bed.facts(node).remove(0))
 }
@@ -32,6 +35,16 @@ fn state(id: ViewId, seconds: u64, value: Option<Fact>) -> ViewState {
         has_changes: true,
         values: value.into_iter().collect(),
         losses: Vec::new(),
+    }
+}
+
+fn dropped(reason: DropReason, seconds: u64) -> Notice {
+    Notice::Dropped {
+        reason,
+        count: 1,
+        publishers: 1,
+        from: date(seconds),
+        to: date(seconds),
     }
 }
 
@@ -74,13 +87,7 @@ fn only_a_loss_at_a_limit_explains_an_old_value() {
         site.checker.publish(date(0), fact(1, 0), true);
         site.checker.publish(date(100), fact(2, 100), true);
         let mut state = state(view, 200, Some(fact(1, 0)));
-        state.losses.push(Notice::Dropped {
-            reason,
-            count: 1,
-            publishers: 1,
-            from: date(100),
-            to: date(100),
-        });
+        state.losses.push(dropped(reason, 100));
         site.write(site.desk, 200, [Entry::ViewUpdated(state)]);
         site.verdict(7)
     };
@@ -107,4 +114,78 @@ fn an_old_value_fails_in_any_calm_period_although_a_later_one_replaces_it() {
     assert_says(&verdict(200, false), "in place of number 2");
     assert_eq!(verdict(200, true), "");
     assert_says(&verdict(300, true), "in place of number 2");
+}
+
+/// What happens to a view after the pump has written two values.
+#[derive(Clone, Copy)]
+enum Event {
+    Load,
+    QueueLoss,
+    TakeLoss,
+    ShowOldValue,
+    TakeRemoval,
+    Drain,
+}
+
+fn verdict_after(reason: DropReason, events: &[Event]) -> String {
+    let (mut site, view, _) = with_view();
+    site.checker.publish(date(0), fact(1, 0), true);
+    site.checker.publish(date(1), fact(2, 1), true);
+    if reason == DropReason::LastRefused {
+        let mut refused = fact(3, 2);
+        refused.of.publisher = id("guest");
+        site.checker.publish(date(2), refused, true);
+    }
+    let mut waiting = Vec::new();
+    for (seconds, event) in (100..).step_by(100).zip(events) {
+        let entry = match event {
+            Event::Load => Entry::ViewLoading(view, waiting.clone()),
+            Event::QueueLoss => {
+                waiting.push(dropped(reason, seconds));
+                continue;
+            }
+            Event::TakeLoss => Entry::ViewChanged(view, Change::Loss(waiting.remove(0).into())),
+            Event::ShowOldValue => Entry::ViewUpdated(ViewState {
+                losses: waiting.clone(),
+                ..state(view, seconds, Some(fact(1, 0)))
+            }),
+            Event::TakeRemoval => Entry::ViewChanged(view, Change::Removed(TOPIC.into())),
+            Event::Drain => Entry::ViewDrained(state(view, seconds, None)),
+        };
+        site.write(site.desk, seconds, [entry]);
+    }
+    site.verdict(7)
+}
+
+#[test]
+fn a_loss_explains_an_old_value_only_from_its_report_until_the_next_load() {
+    use Event::*;
+    for reason in [DropReason::LanesFull, DropReason::LastRefused] {
+        for right in [
+            &[Load, QueueLoss, ShowOldValue, Load][..],
+            &[Load, QueueLoss, TakeLoss, ShowOldValue, Load],
+            &[QueueLoss, Load, QueueLoss, ShowOldValue],
+            &[QueueLoss, Load, QueueLoss, TakeLoss, TakeLoss, ShowOldValue],
+        ] {
+            assert_eq!(verdict_after(reason, right), "");
+        }
+        for wrong in [
+            &[ShowOldValue, QueueLoss, TakeLoss][..],
+            &[QueueLoss, Load, ShowOldValue],
+            &[QueueLoss, Load, TakeLoss, ShowOldValue],
+            &[QueueLoss, TakeLoss, ShowOldValue, Load, ShowOldValue],
+        ] {
+            assert_says(&verdict_after(reason, wrong), "in place of number 2");
+        }
+    }
+}
+
+#[test]
+fn a_loss_explains_a_removal_after_the_next_load_only_if_that_change_has_waited() {
+    use Event::*;
+    let verdict = |events| verdict_after(DropReason::BytesFull, events);
+    assert_eq!(verdict(&[QueueLoss, TakeLoss, Drain, TakeRemoval]), "");
+    assert_eq!(verdict(&[QueueLoss, TakeLoss, Load, TakeRemoval]), "");
+    let late = verdict(&[QueueLoss, TakeLoss, Load, Drain, TakeRemoval]);
+    assert_says(&late, "without a reason");
 }

@@ -7,6 +7,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::reports::Reports;
 use crate::collections::btree::BTreeMap;
 use crate::journal::{Fact, Run, ViewState};
 use crate::latest::{Change, ViewId};
@@ -32,6 +33,7 @@ pub(in crate::testing::checker) struct View {
     /// What the changes add up to.
     shown: BTreeMap<String, FactId>,
     pub(super) periods: Vec<Period>,
+    pub(super) reports: Reports,
     /// The first value that was wrong whatever the stations had, and the words that precede it in
     /// a message.
     pub(super) mismatch: Option<(Moment, Fact, &'static str)>,
@@ -41,14 +43,17 @@ pub(in crate::testing::checker) struct View {
 #[derive(Debug)]
 pub(super) enum Taken {
     Set(FactId),
-    Removed(String),
+    /// A topic, and the losses that can explain its removal.
+    Removed(String, Vec<Notice>),
     Loss(Box<Notice>),
 }
 
 /// The moments at which a view was live with the same contents.
 #[derive(Debug)]
 pub(super) struct Period {
-    pub(super) state: ViewState,
+    pub(super) values: Vec<Fact>,
+    /// What it had reported since its last load began.
+    pub(super) losses: Vec<Notice>,
     pub(super) seen: Vec<Moment>,
 }
 
@@ -72,6 +77,7 @@ impl Views {
             changes: Vec::new(),
             shown: BTreeMap::new(),
             periods: Vec::new(),
+            reports: Reports::default(),
             mismatch: None,
         });
     }
@@ -93,6 +99,10 @@ impl Views {
 }
 
 impl View {
+    pub(in crate::testing::checker) fn begin_load(&mut self, waiting: Vec<Notice>) {
+        self.reports.begin_load(waiting);
+    }
+
     pub(in crate::testing::checker) fn change(
         &mut self,
         at: Moment,
@@ -107,9 +117,13 @@ impl View {
             }
             Change::Removed(topic) => {
                 self.shown.remove(&topic);
-                Taken::Removed(topic)
+                let losses = self.reports.of_change(&topic);
+                Taken::Removed(topic, losses)
             }
-            Change::Loss(notice) => Taken::Loss(notice),
+            Change::Loss(notice) => {
+                self.reports.handle_taken(&notice);
+                Taken::Loss(notice)
+            }
             Change::Status(_) => return,
         };
         self.changes.push((at, taken));
@@ -126,31 +140,32 @@ impl View {
         let expired = state.values.iter().find(|it| it.has_outlived_ttl(clock));
         self.report(at, expired, "still has the expired");
         if !state.has_changes {
-            self.compare(at, &state, facts);
+            self.handle_drained(at, &state, facts);
         }
         let last = self.periods.last().and_then(|it| it.seen.last());
         if !state.is_live || last.is_some_and(|it| at.date < it.date.saturating_add(SPACING_MS)) {
             return;
         }
-        let is_same = |it: &&mut Period| {
-            (&it.state.values, &it.state.losses) == (&state.values, &state.losses)
-        };
+        let (losses, values) = (self.reports.of_load(&state), state.values);
+        let is_same = |it: &&mut Period| it.values == values && it.losses == losses;
         match self.periods.last_mut().filter(is_same) {
             Some(period) => period.seen.push(at),
             None => self.periods.push(Period {
-                state,
+                values,
+                losses,
                 seen: alloc::vec![at],
             }),
         }
     }
 
     /// Checks that the changes add up to the values, at a moment when no change waits.
-    pub(in crate::testing::checker) fn compare(
+    pub(in crate::testing::checker) fn handle_drained(
         &mut self,
         at: Moment,
         state: &ViewState,
         facts: &Facts,
     ) {
+        self.reports.handle_drained();
         let shown = |topic: &str| self.shown.get(topic).map(|id| &facts[*id].fact);
         let hidden = (state.values.iter()).find(|it| shown(&it.of.topic) != Some(it));
         let has_value =
