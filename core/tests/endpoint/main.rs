@@ -15,6 +15,7 @@ mod driving;
 mod flash;
 mod idle;
 mod mobile;
+mod moving_views;
 mod old_keys;
 mod own_loop;
 mod positions;

@@ -145,6 +145,7 @@ impl Surroundings for Client {
         Reading {
             start: self.upstream.start_offset(id),
             is_waiting: for_keys + self.admission.deferred.load_of(id).items > 0,
+            has_outstanding_peer: self.upstream.outstanding(id) > 0,
         }
     }
 

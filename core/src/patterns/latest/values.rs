@@ -66,6 +66,11 @@ impl Entry {
         Some(value)
     }
 
+    /// Whether a load or a question that began at `offset` has yet to bring a fact for it.
+    fn is_unanswered(&self, offset: u64) -> bool {
+        self.doubt == Doubt::Asked && self.offset <= offset
+    }
+
     /// Judges a fact of the stream. The station has seen more than the view if it
     /// `follows_refused`.
     fn predict(&self, fact: &Delivery, since: WallMs, follows_refused: bool) -> Prediction {
@@ -95,7 +100,7 @@ struct Totals {
     bytes: usize,
     /// No value expires before this time.
     next_expiry: Option<WallMs>,
-    /// Whether the present load reads a log that has lost entries which the view had reached.
+    /// Whether the present load reads a log that may lack entries which the view had reached.
     is_log_shorter: bool,
     /// The earliest date from which facts may be lost, if a topic has gone back.
     lost_since: Option<WallMs>,
@@ -185,7 +190,7 @@ impl Values {
         }
     }
 
-    /// Sets whether the log has lost entries. While it has, every change of a value is a loss.
+    /// Sets whether the log may lack entries. While it may, every change of a value is a loss.
     pub(super) fn set_log_shorter(&mut self, is_shorter: bool) {
         self.totals.is_log_shorter = is_shorter;
     }
@@ -306,6 +311,13 @@ impl Values {
         }
     }
 
+    /// The topics with a value that a load from `offset` has neither confirmed nor replaced.
+    pub(super) fn unanswered(&self, offset: u64) -> impl Iterator<Item = &str> {
+        self.entries.iter().filter_map(move |(topic, entry)| {
+            (entry.value.is_some() && entry.is_unanswered(offset)).then_some(&**topic)
+        })
+    }
+
     /// Ends a load or a question. The topics that it has not brought had no value at `offset`,
     /// unless the caller `keeps` their present one.
     pub(super) fn remove_unanswered(
@@ -314,12 +326,12 @@ impl Values {
         mut keeps: impl FnMut(&str, Option<&Delivery>) -> bool,
     ) {
         for (topic, entry) in self.entries.iter_mut() {
+            if entry.is_unanswered(offset) && !keeps(topic, entry.value.as_ref()) {
+                entry.offset = offset;
+                self.totals.set(topic, entry, None);
+            }
             if entry.doubt == Doubt::Asked {
                 entry.doubt = Doubt::None;
-                if entry.offset <= offset && !keeps(topic, entry.value.as_ref()) {
-                    entry.offset = offset;
-                    self.totals.set(topic, entry, None);
-                }
             }
         }
     }

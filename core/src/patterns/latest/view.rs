@@ -12,6 +12,10 @@
 //! back to an older state reports a gap. A value that a load drops by its date is not absent, so
 //! the old one stays, and a jump of the wall clock starts another load.
 //!
+//! After a move to another station, a value may be absent only because that station has yet to copy
+//! it from a peer. The load then waits for `COPY_PATIENCE`. If the copy may still be to come after
+//! that, the view reports a gap with the removal.
+//!
 //! A refused fact leaves its topic's value as it is, and `Refusals` says when to read that topic
 //! again. The exception is a load that refuses the value's own publisher, whose key may be stolen.
 
@@ -41,6 +45,8 @@ const LIVE_FACTOR: u32 = 60;
 const QUESTION_PAUSE: Duration = Duration::from_millis(100);
 /// A station sends `progress` every 10 s, unless the node has asked for rarer probes.
 const LONGEST_SILENCE: Duration = Duration::from_secs(14);
+/// How long a load waits for its station to copy the values that another station had.
+const COPY_PATIENCE: Duration = Duration::from_secs(2);
 const MAX_LOSSES: usize = 64;
 
 /// What a view needs from its client.
@@ -82,11 +88,15 @@ pub(crate) struct Reading {
     pub(crate) start: Option<u64>,
     /// Whether facts wait for a key or a lookup.
     pub(crate) is_waiting: bool,
+    /// Whether the station may lack facts that one of its peers has.
+    pub(crate) has_outstanding_peer: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Loading,
+    /// The load has not brought all values of an earlier station, and ends at this time.
+    AwaitingCopies(Instant),
     Following,
     /// The feed may have missed a fact, so only another load makes the view live.
     Behind,
@@ -108,6 +118,8 @@ pub struct View {
     reached: Option<(NodeId, u64)>,
     /// Whether `reached` is about the present feed.
     is_accepted: bool,
+    /// Whether the view has changed its station since a load last ended.
+    has_moved: bool,
     feed: Option<SubscriptionId>,
     question: Option<SubscriptionId>,
     phase: Phase,
@@ -175,6 +187,7 @@ impl View {
             refusals: Refusals::default(),
             reached: None,
             is_accepted: false,
+            has_moved: false,
             feed: None,
             question: None,
             phase: Phase::Loading,
@@ -211,6 +224,7 @@ impl View {
                 }
             }
         }
+        let copies_at = self.await_copies(now, client);
         if let Some(since) = self.values.take_loss() {
             self.report_gap(since, now.wall);
         }
@@ -228,7 +242,8 @@ impl View {
             // A delay can end without an item, if the lookup refuses the publisher.
             _ => self.delay.map(|_| now.mono.saturating_add(FIRST_PAUSE)),
         };
-        soonest(soonest(self.reload_at, ask_at), soonest(expiry, review))
+        let deadlines = [self.reload_at, copies_at, ask_at, expiry, review];
+        deadlines.into_iter().fold(None, soonest)
     }
 
     fn subscriptions(&self) -> impl Iterator<Item = SubscriptionId> + use<> {
@@ -245,6 +260,7 @@ impl View {
             if earlier.is_some_and(|(id, offset)| id == station && offset > start) {
                 self.values.set_log_shorter(true);
             }
+            self.has_moved |= earlier.is_some_and(|(id, _)| id != station);
             self.is_accepted = true;
         }
     }
@@ -358,9 +374,11 @@ impl View {
         if let Some(offset) = client.reading(from).start
             && self.phase != Phase::Behind
         {
-            self.remove_unanswered(now, offset);
-            self.values.set_log_shorter(false);
-            self.phase = Phase::Following;
+            if self.has_moved && self.has_absent_value(offset) {
+                self.phase = Phase::AwaitingCopies(now.mono.saturating_add(COPY_PATIENCE));
+            } else {
+                self.conclude(now, offset);
+            }
         }
         if self.question == Some(from) {
             client.stop(from);
@@ -370,8 +388,39 @@ impl View {
         }
     }
 
+    /// Whether the load has brought no fact at all for a topic that has a value.
+    fn has_absent_value(&self, offset: u64) -> bool {
+        (self.values.unanswered(offset)).any(|topic| self.refusals.get(topic).is_none())
+    }
+
+    /// Ends a load that has waited for copies, or returns when to do so.
+    fn await_copies(&mut self, now: Now, client: &impl Surroundings) -> Option<Instant> {
+        let Phase::AwaitingCopies(until) = self.phase else {
+            return None;
+        };
+        let feed = client.reading(self.feed?);
+        let offset = feed.start?;
+        if self.has_absent_value(offset) {
+            if now.mono < until {
+                return Some(until);
+            }
+            if feed.has_outstanding_peer || feed.is_waiting {
+                self.values.set_log_shorter(true);
+            }
+        }
+        self.conclude(now, offset);
+        None
+    }
+
+    /// Ends a load or a question that the station has accepted at `offset`.
+    fn conclude(&mut self, now: Now, offset: u64) {
+        self.remove_unanswered(now, offset);
+        self.values.set_log_shorter(false);
+        (self.phase, self.has_moved) = (Phase::Following, false);
+    }
+
     fn remove_unanswered(&mut self, now: Now, offset: u64) {
-        let (is_load, mut is_unreported) = (self.phase == Phase::Loading, false);
+        let (is_load, mut is_unreported) = (self.phase != Phase::Following, false);
         self.values.remove_unanswered(offset, |topic, value| {
             self.refusals.get(topic).is_some_and(|refused| {
                 // Only a refused last value has caused a notice.

@@ -208,7 +208,9 @@ impl<'a> Judge<'a> {
                 && self.leaves_no_value(write)
                 && shown.is_none_or(|shown| !self.replaces(shown, write))
         };
-        let is_explained = self.has_reported(topic) || self.writes(topic).iter().any(explains);
+        let is_explained = self.has_reported(topic)
+            || self.has_reported_move(topic, shown)
+            || self.writes(topic).iter().any(explains);
         let text = format!("has removed the value of {topic:?} without a reason");
         (!is_explained).then(|| self.violation(7, self.date, shown.map(|it| &it.fact), &text))
     }
@@ -234,6 +236,26 @@ impl<'a> Judge<'a> {
         let names_topic =
             |it: &Notice| matches!(it, Notice::Unopened { of, .. } if of.topic == topic);
         self.has_reported_limit() || self.losses.iter().any(names_topic)
+    }
+
+    /// Whether a gap covers a value that another station of the mesh may not have copied yet.
+    ///
+    /// "Current values": a view reports a loss if a value goes back.
+    fn has_reported_move(&self, topic: &str, shown: Option<&Known>) -> bool {
+        let world = &self.checker.world;
+        let is_covered = |write: &Known| {
+            let covers =
+                |it: &Notice| matches!(it, Notice::Gap { from, .. } if *from <= write.fact.date);
+            self.losses.iter().any(covers)
+                && write
+                    .published
+                    .is_some_and(|at| world.had_outage(at.date, self.date))
+        };
+        world.is_mesh()
+            && match shown {
+                Some(shown) => is_covered(shown),
+                None => self.writes(topic).iter().any(|it| is_covered(it)),
+            }
     }
 
     /// "Current values": after a loss at a limit, a topic can have an older value or none until the
