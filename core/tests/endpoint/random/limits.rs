@@ -40,9 +40,7 @@ pub(super) const OF_STATIONS: [Limit<StationLimits>; 6] = [
     limit!(answers: 2),
     limit!(ring_items: 4),
     limit!(peer_ring_items: 2),
-    // One publisher gets a quarter. With fewer, the replies to retried requests for keys keep the
-    // distributor's share full, and a private realm never settles.
-    limit!(dedup_entries: 256),
+    limit!(dedup_entries: 64),
     // A kept log then has room in memory for only a few entries.
     limit!(ring_bytes: 32_768, publication_bytes: 16_384),
 ];
