@@ -158,6 +158,11 @@ impl<'a> Application<'a> {
         }
     }
 
+    /// The bed does not wait for the submissions of a revoked member, but they need results too.
+    pub(super) fn is_idle(&self) -> bool {
+        self.is_running() && self.process.submissions.is_empty()
+    }
+
     pub(super) fn is_running(&self) -> bool {
         self.process.phase == Phase::Running
     }

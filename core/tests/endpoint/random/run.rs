@@ -203,7 +203,7 @@ impl<'a> Run<'a> {
                     application.take_steps(bed);
                 }
             }
-            until_settled && applications.iter().all(Application::is_running) && bed.is_settled()
+            until_settled && applications.iter().all(Application::is_idle) && bed.is_settled()
         });
     }
 }
