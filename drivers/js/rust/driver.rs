@@ -27,9 +27,9 @@ use tidings_tls::endpoint::{Endpoint, Reservation, Step};
 use tidings_tls::internal::Plumbing as _;
 
 use crate::bridge::Sockets;
+use crate::open_view::OpenView;
 use crate::renewal::Renewal;
 use crate::sockets::Orders;
-use crate::view::OpenView;
 
 /// How often a link with a full socket tries again. A WebSocket has no event for that.
 const WRITE_RETRY: Duration = Duration::from_millis(4);
@@ -51,7 +51,7 @@ pub(crate) struct State {
     /// The epochs that `src/key.ts` is writing to the program's store.
     pub(crate) storing: Option<Reservation>,
     /// The open views. A refused one needs a new invitation, even if the program never polls it.
-    pub(crate) views: Vec<OpenView>,
+    views: Vec<OpenView>,
     /// Present if a function supplies the invitations.
     pub(crate) renewal: Option<Renewal>,
     /// The publications for which a `Pending` exists.
@@ -106,6 +106,14 @@ impl Driver {
         let state = self.lock();
         let mut renewal = state.renewal.iter();
         !state.is_closed && renewal.any(|renewal| renewal.schedule.holds_calls())
+    }
+
+    pub(crate) fn register(&self, view: OpenView) {
+        self.lock().views.push(view);
+    }
+
+    pub(crate) fn unregister(&self, view: OpenView) {
+        self.lock().views.retain(|open| *open != view);
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {

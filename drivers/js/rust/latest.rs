@@ -10,9 +10,10 @@ use crate::driver::Driver;
 use crate::errors::Failure;
 use crate::facts::Facts;
 use crate::node::Node;
+use crate::open_view::OpenView;
 use crate::reader::sources;
 use crate::step::Step;
-use crate::view::{OpenView, load};
+use crate::view::load;
 
 /// Freeing it closes the view.
 #[wasm_bindgen]
@@ -30,7 +31,7 @@ impl Latest {
             viewing: Viewing::open(&node, filter, sources(&from)?)?,
             facts: Facts::new(),
         };
-        OpenView::Latest(latest.viewing.id()).register(&node);
+        node.register(OpenView::Latest(latest.viewing.id()));
         Ok(Step::new(async move {
             if waits {
                 load(&node, || latest.viewing.loaded()).await?;
@@ -87,6 +88,7 @@ impl Latest {
 
 impl Drop for Latest {
     fn drop(&mut self) {
-        OpenView::Latest(self.viewing.id()).unregister(self.viewing.node());
+        let view = OpenView::Latest(self.viewing.id());
+        self.viewing.node().unregister(view);
     }
 }

@@ -22,6 +22,7 @@ mod invite;
 mod key;
 mod latest;
 mod node;
+mod open_view;
 mod payload;
 mod presence;
 mod reader;

@@ -10,8 +10,9 @@ use crate::bridge::{new_member, new_presence_change};
 use crate::driver::Driver;
 use crate::errors::Failure;
 use crate::node::Node;
+use crate::open_view::OpenView;
 use crate::step::Step;
-use crate::view::{OpenView, load};
+use crate::view::load;
 
 /// Freeing it closes the view.
 #[wasm_bindgen]
@@ -22,7 +23,7 @@ impl Presence {
     /// The step whose result is a view. If it `waits`, that view has loaded its members.
     pub fn start(node: &Node, realm: &str, waits: bool) -> Result<Step, Failure> {
         let presence = Self(Watching::open(&node.0, realm)?);
-        OpenView::Presence(presence.0.id()).register(&node.0);
+        node.0.register(OpenView::Presence(presence.0.id()));
         Ok(Step::new(async move {
             if waits {
                 load(presence.0.node(), || presence.0.loaded()).await?;
@@ -73,7 +74,7 @@ impl Presence {
 
 impl Drop for Presence {
     fn drop(&mut self) {
-        OpenView::Presence(self.0.id()).unregister(self.0.node());
+        self.0.node().unregister(OpenView::Presence(self.0.id()));
     }
 }
 
