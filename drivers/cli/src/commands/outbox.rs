@@ -131,7 +131,7 @@ async fn send(args: SendArgs) -> Result<Exit, Failure> {
     let folder = args.folder.or(file.outbox.clone())?;
     // Opening a node would create an outbox under a mistyped name.
     let before = waiting(&outbox::status(&folder)?);
-    (config.outbox, config.tally) = (Some(folder), file.tally);
+    (config.outbox, config.tally) = (Some(folder.clone()), file.tally);
     config.realm.clone_from(&args.node.realm);
     config.keys = args.keys.or_else(|| file.keys.clone());
     config.group = args.group.or_else(|| file.group.clone());
@@ -146,7 +146,7 @@ async fn send(args: SendArgs) -> Result<Exit, Failure> {
     let node = Node::open(node::with_logs(settings)).await;
     let node = node.map_err(failure)?;
 
-    let left = drain(&node, args.node.wait, node::CONNECT_TIMEOUT).await;
+    let left = drain(&node, &folder, args.node.wait, node::CONNECT_TIMEOUT).await;
     let is_connected = node::is_connected(&node);
     node::close(&node).await;
     match left? {

@@ -103,7 +103,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
         ));
     }
     let synced = match outbox {
-        Some(_) => storing::finish(&node, &args.node).await,
+        Some(folder) => storing::finish(&node, folder, &args.node).await,
         None => Ok(()),
     };
     if ledger.was_refused_for_time() {

@@ -22,6 +22,8 @@ const DEADLINE: Duration = Duration::from_secs(8);
 /// How long waits continue after a second signal. `timeout` sends each signal twice, so a second
 /// signal must leave time for a healthy station to answer.
 const GRACE_AFTER_REPEAT: Duration = Duration::from_millis(500);
+/// How long a publisher waits for its answers after a signal.
+const LAST_ANSWERS: Duration = Duration::from_secs(2);
 /// How long an urgent shutdown may take to close its links and log its ledger.
 const URGENT_DEADLINE: Duration = Duration::from_millis(1500);
 
@@ -88,6 +90,14 @@ impl Shutdown {
             biased;
             () = Self::requested() => None,
             done = work => Some(done),
+        }
+    }
+
+    /// After a signal, gives the stations a short time for their `answers`.
+    pub(crate) async fn last_answers<T>(answers: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            answered = timeout(LAST_ANSWERS, answers) => answered.ok(),
+            () = Self::urgent() => None,
         }
     }
 

@@ -184,6 +184,29 @@ fn facts_outlast_a_kill_without_a_network_and_are_sealed_on_their_way() {
 
 #[test]
 #[ignore = "slow"]
+fn a_stopped_publisher_does_not_report_facts_that_leave_while_it_closes() {
+    let realm = Realm::start_with(Site::new(), "", "");
+    // The wait for a closing tally outlasts the wait for the last answers.
+    for (flags, delay_ms) in [("", 300), ("--tally 15m", 2500)] {
+        let reader = realm.read("demo/acme/**", "");
+        let first = format!("answers take {delay_ms} ms\n");
+        let publisher = realm.publish("relayed", flags).feed(&first);
+        reader.awaits(&first);
+        wait_until(|| realm.status()["waiting"] == 0);
+        realm.relay.freeze(Frozen::Answers);
+        let publisher = publisher.feed(numbers(0, 5));
+        wait_until(|| realm.status()["waiting"] == 5);
+        publisher.running.signal("-TERM");
+        std::thread::sleep(Duration::from_millis(delay_ms));
+        realm.relay.freeze(Frozen::Neither);
+        let log = publisher.exits(0).logged("stored 6;").err();
+        assert!(!log.contains("not sent yet"), "{log}");
+        assert_eq!(realm.status()["waiting"], 0);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn facts_that_were_stored_in_1970_arrive_once_the_clock_is_right() {
     let Some(realm) = Realm::start() else { return };
     let reader = realm.read("demo/acme/**", "").awaits("carried by");

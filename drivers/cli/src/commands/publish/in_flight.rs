@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tidings::{Outcome, Publish};
 use tidings_tokio::{Node, NodeError, Pending};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::ledger::{Ledger, add_one};
 use crate::settings::node_args::NodeArgs;
@@ -21,8 +21,6 @@ use crate::terminal::stderr::log;
 
 /// The most publications whose outcomes are not in the ledger yet.
 const MAX_PENDING: usize = 4096;
-/// How long to wait for outstanding outcomes after a signal.
-const SETTLE_AFTER_SIGNAL: Duration = Duration::from_secs(2);
 /// The shortest time between two checks for an outage. A check takes the node's lock.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(1);
 /// The longest time between two such checks while a publication waits.
@@ -152,10 +150,7 @@ impl<'a> InFlight<'a> {
     async fn settle_unless_stopped(&mut self) {
         let mut all = std::pin::pin!(async { while self.settle_next().await {} });
         if Shutdown::cancels(&mut all).await.is_none() {
-            tokio::select! {
-                _ = timeout(SETTLE_AFTER_SIGNAL, all) => {}
-                () = Shutdown::urgent() => {}
-            }
+            Shutdown::last_answers(all).await;
         }
     }
 

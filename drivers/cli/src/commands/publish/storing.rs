@@ -1,6 +1,8 @@
 //! `tidings pub` with an *outbox*, a folder in which publications outlast an outage or a restart.
 //! It stores each unit of the input there, and at the end waits while the outbox sends them.
 
+use std::path::Path;
+
 use tidings::Publish;
 use tidings_common::node::{self as steps, STALLED, TICK};
 use tidings_tokio::{Node, NodeError};
@@ -28,8 +30,8 @@ pub(super) async fn store(node: &Node, request: Publish, pauses: bool) -> Result
 }
 
 /// Drains the outbox while that makes progress. What is left is no error.
-pub(super) async fn finish(node: &Node, args: &NodeArgs) -> Result<(), Failure> {
-    let left = outbox::drain(node, args.wait, STALLED).await?;
+pub(super) async fn finish(node: &Node, folder: &Path, args: &NodeArgs) -> Result<(), Failure> {
+    let left = outbox::drain(node, folder, args.wait, STALLED).await?;
     if let Some(left @ NodeError::NotDrained { waiting: 1.., .. }) = left {
         let program = program();
         log(format_args!(
