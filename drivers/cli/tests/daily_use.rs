@@ -2,6 +2,7 @@
 #![cfg(target_os = "linux")]
 
 mod alerts;
+mod anycasts;
 mod audits;
 mod clearing;
 mod clocks;

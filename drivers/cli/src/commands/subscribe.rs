@@ -5,6 +5,7 @@
 //! The *ledger* is the closing line, which counts what was delivered and what may be missing.
 
 mod advice;
+mod anycasts;
 pub(super) mod args;
 mod audit;
 mod checkpoints;

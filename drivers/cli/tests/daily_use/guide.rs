@@ -180,6 +180,18 @@ fn sealed_facts_wait_for_a_late_distributor() {
 
 #[test]
 #[ignore = "slow"]
+fn a_stopped_sub_counts_the_facts_that_wait_for_a_key() {
+    let (team, up) = Team::new();
+    team.publish(&numbers(0, 5));
+    up.stops("-TERM", 0);
+    let _station = team.station();
+    let line = "sub demo/** --from open --since start --config alice/node.toml";
+    let sub = team.0.start(line).awaits("delayed");
+    sub.stops("-TERM", 1).logged("still waiting 5,");
+}
+
+#[test]
+#[ignore = "slow"]
 fn facts_that_wait_for_a_lookup_outlast_a_restart_of_up() {
     let (team, up) = Team::new();
     let sub = "sub demo/acme/news --from members --config alice/node.toml --resume positions";

@@ -42,3 +42,22 @@ fn an_export_that_loses_its_station_prints_what_it_has_and_fails_after_its_wait(
     assert_eq!(printed, line.repeat(printed.len() / line.len()));
     export.exits(3).logged("no station was connected for 1.0 s");
 }
+
+#[test]
+#[ignore = "slow"]
+fn an_export_that_a_signal_cuts_short_says_so_and_proves_nothing() {
+    let (site, _station, _) = monitored_at(Site::new(), "--data data --keep demo");
+    site.keygen("a.key");
+    let lines = ("x".repeat(99) + "\n").repeat(12_000);
+    site.publish("--key a.key --outbox box --tally 1m", lines)
+        .exits(0);
+    for (flags, code) in [("--complete", 1), ("", 0)] {
+        let (reader, writer) = pipe().unwrap();
+        let line = format!("{EXPORT} --resume positions{code} {flags}");
+        let export = site.start_with(&line, |command| command.stdout(writer));
+        wait_until(|| ioctl_fionread(&reader).unwrap() > 32_000);
+        export.stops("-TERM", code).logged("cut short");
+    }
+    let whole = site.start(&format!("{EXPORT} --complete")).exits(0);
+    assert!(!whole.err().contains("cut short"));
+}

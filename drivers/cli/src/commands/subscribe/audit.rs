@@ -102,6 +102,8 @@ pub(crate) struct Audit {
     /// Whether `--until` leaves facts out. If a publisher's clock has gone back, they lie within
     /// its sequence, where the ledger cannot tell them from lost ones.
     pub(crate) filters_by_date: bool,
+    /// The facts that had arrived when the run ended, but still waited, such as for a key.
+    pub(crate) still_waiting: u64,
 }
 
 impl Audit {
@@ -305,6 +307,7 @@ impl Audit {
             ("conflicts", self.conflicts),
             ("resynced", self.resynced),
             ("unproven", self.unproven),
+            ("still waiting", self.still_waiting),
             ("not watched", self.unwatched),
         ];
         for (name, number) in figures {

@@ -12,7 +12,7 @@
 //! last checkpoint, closes the node, waits for the output, saves the position and logs the ledger.
 //! Unless an error has its own exit code, a possible loss gives `Exit::Lost`. Facts that could not
 //! be written count as lost too, unless a later run will repeat them or the output's reader has
-//! exited.
+//! exited. So does a history whose proof a signal has cut short.
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
@@ -20,13 +20,14 @@ use std::time::Duration;
 
 use tidings::code::{DiagnosticCode, SubscribeRefusal};
 use tidings::reader::PATIENCE;
-use tidings::{Delivery, Item, Notice, StationRef};
+use tidings::{Delivery, Item, Notice, StationRef, SubscriptionStatus};
 use tidings_common::CheckpointFile;
 use tidings_common::node::Driver;
 use tidings_tokio::Node;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::advice::Advice;
+use super::anycasts::Anycasts;
 use super::args::SubArgs;
 use super::audit::Audit;
 use super::history::Progress;
@@ -49,6 +50,10 @@ const DRAIN_TICK: Duration = Duration::from_millis(5);
 const STALL_AFTER_SIGNAL: Duration = Duration::from_millis(400);
 /// With `--resume`, how long to wait for a reader to empty the pipe.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// After a signal, a reader of anycasts goes on until none has come for this time.
+const ANYCAST_PAUSE: Duration = Duration::from_millis(200);
+/// How long it waits for such a pause.
+const ANYCASTS_AFTER_SIGNAL: Duration = Duration::from_secs(1);
 /// The most items that are read at the end to reach a point where a checkpoint is possible.
 const MAX_FINAL_ITEMS: usize = 1 << 16;
 
@@ -59,6 +64,7 @@ pub(super) struct Reader<'a> {
     printer: Printer,
     output: Output,
     audit: Audit,
+    anycasts: Anycasts,
     position: Position,
     /// The output offset after the last fact that no later run repeats.
     unrepeatable_until: u64,
@@ -90,6 +96,7 @@ impl<'a> Reader<'a> {
             printer: Printer::new(args, std::io::stdout().is_terminal()),
             output,
             audit,
+            anycasts: Anycasts::default(),
             position: Position::new(position_file),
             unrepeatable_until: 0,
             refused_by_station: false,
@@ -104,7 +111,10 @@ impl<'a> Reader<'a> {
 
     /// Reads until the run ends, then saves the positions and logs the ledger.
     pub(super) async fn run(mut self) -> Result<Exit, Failure> {
-        let read = Shutdown::cancels(self.read()).await.unwrap_or(Ok(()));
+        let (read, is_stopped) = match Shutdown::cancels(self.read()).await {
+            Some(read) => (read, false),
+            None => (self.read_arriving_anycasts().await, true),
+        };
         self.final_checkpoint();
         let status = self.subscription.status();
         self.delayed_for
@@ -114,6 +124,9 @@ impl<'a> Reader<'a> {
         // Closing makes the core report the losses that it was still counting. The wait for the
         // node's links and threads comes after the position is saved.
         ready(node.close());
+        if is_stopped || self.delayed_for.is_some() {
+            self.audit_waiting(status.as_ref());
+        }
         self.take_remaining();
         let saved = self.drain_output().await;
         node::close(&node).await;
@@ -123,6 +136,13 @@ impl<'a> Reader<'a> {
         // Only a resuming run gets the delayed facts later.
         let discarded = discarded || self.delayed_for.is_some() && self.args.resume.is_none();
         self.log_unread();
+        self.anycasts.handle_taken(self.completed());
+        self.anycasts.report().into_iter().for_each(log);
+        let is_cut_short = is_stopped && self.args.history.ends() && !self.is_complete();
+        if is_cut_short {
+            log("cut short: a signal came before the end of the history. run the command again");
+        }
+        let is_unproven = is_cut_short && self.args.complete.demand().is_some();
         let unsealed = node::counter(&node.status().counters, "clear_refused");
         let (ledger, lost) = self
             .audit
@@ -135,7 +155,7 @@ impl<'a> Reader<'a> {
         read.and(saved)?;
         let locked_out = status.as_ref().is_some_and(is_locked_out);
         let refused = locked_out || self.refused_by_station && self.audit.delivered == 0;
-        Ok(match (lost || discarded, refused) {
+        Ok(match (lost || discarded || is_unproven, refused) {
             (true, _) => Exit::Lost,
             (false, true) => Exit::Refused,
             (false, false) => Exit::Done,
@@ -157,6 +177,7 @@ impl<'a> Reader<'a> {
                     }
                     self.audit_unsealed();
                     self.log_status();
+                    self.anycasts.handle_taken(self.completed());
                     self.progress.show_if_due(self.audit.delivered);
                     self.position.save_at_pace(&self.subscription, &self.output)?;
                     self.check_served()?;
@@ -172,6 +193,22 @@ impl<'a> Reader<'a> {
                     }
                     self.log_status();
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads on after a signal while anycasts arrive, because closing loses those on their way.
+    async fn read_arriving_anycasts(&mut self) -> Result<(), Failure> {
+        let (start, mut printed) = (Instant::now(), 0);
+        while self.anycasts.printed > printed {
+            if start.elapsed() >= ANYCASTS_AFTER_SIGNAL || Shutdown::is_urgent() {
+                log("anycasts are still arriving, so those on their way are lost");
+                break;
+            }
+            printed = self.anycasts.printed;
+            if let Ok(ended) = timeout(ANYCAST_PAUSE, self.read()).await {
+                return ended;
             }
         }
         Ok(())
@@ -258,6 +295,7 @@ impl<'a> Reader<'a> {
                 self.audit.fact(&fact);
                 self.progress.reached = Some(fact.published_at());
                 self.printer.fact(self.output.buffer(), &fact);
+                self.anycasts.handle_printed(&fact, self.output.produced());
                 if !self.is_repeatable(&fact) {
                     self.unrepeatable_until = self.output.produced();
                 }
@@ -320,7 +358,9 @@ impl<'a> Reader<'a> {
             }
             match self.queued_item() {
                 // The previous checkpoint stands, so the next run repeats some facts.
-                Some(Item::Fact(fact)) if self.is_complete() && !fact.is_conflicting() => return,
+                Some(Item::Fact(fact)) if self.is_complete() && !fact.is_conflicting() => {
+                    return self.anycasts.handle_unprinted(&fact);
+                }
                 Some(item) => self.handle(item),
                 None => return,
             }
@@ -348,6 +388,8 @@ impl<'a> Reader<'a> {
             };
             if wanted {
                 self.handle(item);
+            } else if let Item::Fact(fact) = &item {
+                self.anycasts.handle_unprinted(fact);
             }
         }
     }
@@ -412,6 +454,15 @@ impl<'a> Reader<'a> {
                 "standard output did not take the last {} bytes. {fate}",
                 count(unread)
             ));
+        }
+    }
+
+    /// Records the facts that waited `before` the node closed, unless closing has released them.
+    fn audit_waiting(&mut self, before: Option<&SubscriptionStatus>) {
+        if let Some((before, after)) = before.zip(self.subscription.status()) {
+            let released = after.delivered.saturating_sub(before.delivered);
+            let waited = (before.waiting + before.held) as u64;
+            self.audit.still_waiting = waited.saturating_sub(released);
         }
     }
 
