@@ -12,7 +12,7 @@ use wasm_bindgen::prelude::*;
 
 use crate::driver::Driver;
 use crate::errors::Failure;
-use crate::node::{Node, duration};
+use crate::node::{Node, duration, millis};
 use crate::step::{Step, until};
 
 /// The step that sends a request and waits for the reply.
@@ -28,8 +28,8 @@ pub fn call(
     let realm = realm::parse(realm).map_err(Failure::invalid)?;
     let target = parse::node_id(target).map_err(Failure::invalid)?;
     let (node, mut call) = (node.0.clone(), Call::new(realm, target, procedure, body));
-    if let Some(millis) = timeout {
-        call = call.timeout(duration(millis));
+    if let Some(timeout) = timeout {
+        call = call.timeout(duration(timeout));
     }
     Ok(Step::new(async move {
         let reply = until(steps::call(&node, &call)?).await?;
@@ -72,6 +72,11 @@ impl Request {
 
     pub fn body(&self) -> Vec<u8> {
         self.0.body().to_vec()
+    }
+
+    #[wasm_bindgen(js_name = timeLeft)]
+    pub fn time_left(&self) -> f64 {
+        millis(self.0.time_left())
     }
 
     pub fn reply(self, body: &[u8]) -> Result<bool, Failure> {

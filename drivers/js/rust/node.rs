@@ -313,7 +313,7 @@ pub fn finish_ms() -> f64 {
     millis(steps::FINISH)
 }
 
-fn millis(duration: Duration) -> f64 {
+pub(crate) fn millis(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1000.0
 }
 

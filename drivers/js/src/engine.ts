@@ -83,9 +83,10 @@ export class Engine {
   /** Calls `attempt` now and after every turn, until it has a result. */
   until<T>(attempt: Attempt<T>, signal?: AbortSignal): T | Promise<T> {
     signal?.throwIfAborted();
+    // This precedes the attempt, so that a loop whose calls all throw must yield too.
+    this.wake();
     const result = this.mustYield ? undefined : attempt();
     if (result === undefined && !this.#node) throw this.#end();
-    this.wake();
     return result === undefined ? this.#waiters.add(attempt, signal) : result;
   }
 

@@ -27,6 +27,17 @@ export class NextTask {
   }
 }
 
+/** Lets the event loop run once. */
+export function yieldTask(): Promise<void> {
+  return new Promise((resolve) => {
+    const task = new NextTask(() => {
+      task.close();
+      resolve();
+    });
+    task.request();
+  });
+}
+
 /** Calls `listener` when a page goes online, is hidden or comes back. Returns the undoing. */
 export function onPageEvents(listener: (event: Event) => void): () => void {
   const { document } = host;

@@ -3,6 +3,7 @@
 import { bytes, checkOptions, flag, millis, text } from "./arguments.js";
 import type { Engine } from "./engine.js";
 import { closed } from "./errors.js";
+import { yieldTask } from "./host.js";
 import { Cbor, type Payload } from "./items.js";
 import type { StoredKey } from "./key.js";
 import { Latest, type LatestOptions } from "./latest.js";
@@ -86,6 +87,7 @@ export class Node extends Opaque implements AsyncDisposable {
    * any other error, nothing was sent. An aborted call may have sent.
    */
   async send(topic: string, payload: unknown, options: SendOptions = {}): Promise<Accepted> {
+    if (this.#closing) return rejectAsClosed();
     return this.#accepted(this.#offer(topic, payload, options, false), options.signal);
   }
 
@@ -95,7 +97,7 @@ export class Node extends Opaque implements AsyncDisposable {
    */
   async clear(topic: string, options: Abortable = {}): Promise<Accepted> {
     checkOptions(options, ["signal"]);
-    this.#checkOpen();
+    if (this.#closing) return rejectAsClosed();
     const step = this.#engine.node.clear(text("the topic", topic));
     return this.#accepted(this.#outbox.offer(step, options.signal), options.signal);
   }
@@ -105,13 +107,14 @@ export class Node extends Opaque implements AsyncDisposable {
    * {@link flush} or {@link close} reports the outcomes. After an error, nothing was sent.
    */
   async submit(topic: string, payload: unknown, options: SendOptions = {}): Promise<void> {
+    if (this.#closing) return rejectAsClosed();
     await this.#offer(topic, payload, options, true);
   }
 
   /** Waits for the outcome of everything submitted so far. Each failure is reported once. */
   async flush(options: Abortable = {}): Promise<void> {
     checkOptions(options, ["signal"]);
-    this.#checkOpen();
+    if (this.#closing) return rejectAsClosed();
     await this.#flush(options.signal);
   }
 
@@ -120,7 +123,7 @@ export class Node extends Opaque implements AsyncDisposable {
   /** Returns a reader once a station has accepted it. */
   read(filter: string, options: ReadOptions): Promise<Reader>;
   async read(filter: string, options: ReadOptions): Promise<Reader> {
-    this.#checkOpen();
+    if (this.#closing) return rejectAsClosed();
     return Reader.start(
       this.#engine,
       this.#parts,
@@ -136,7 +139,7 @@ export class Node extends Opaque implements AsyncDisposable {
    */
   async latest<T = Payload>(filter: string, options: LatestOptions): Promise<Latest<T>> {
     checkOptions(options, ["sources", "wait", "signal"]);
-    this.#checkOpen();
+    if (this.#closing) return rejectAsClosed();
     const [engine, { sources, signal }] = [this.#engine, options];
     const waits = options.wait === undefined || flag("wait", options.wait);
     const step = native.Latest.start(engine.node, text("the filter", filter), sources, waits);
@@ -151,7 +154,7 @@ export class Node extends Opaque implements AsyncDisposable {
    */
   async presence(realm: string, options: ViewOptions = {}): Promise<Presence> {
     checkOptions(options, ["wait", "signal"]);
-    this.#checkOpen();
+    if (this.#closing) return rejectAsClosed();
     const [engine, { signal }] = [this.#engine, options];
     const waits = options.wait === undefined || flag("wait", options.wait);
     const step = native.Presence.start(engine.node, text("the realm", realm), waits);
@@ -167,7 +170,7 @@ export class Node extends Opaque implements AsyncDisposable {
     options: CallOptions = {},
   ): Promise<Uint8Array> {
     checkOptions(options, ["timeout", "signal"]);
-    this.#checkOpen();
+    if (this.#closing) return rejectAsClosed();
     const step = native.call(
       this.#engine.node,
       text("the realm", realm),
@@ -182,7 +185,7 @@ export class Node extends Opaque implements AsyncDisposable {
   /** Offers a procedure, and returns once a station passes its calls on. The signal closes it. */
   async serve(realm: string, procedure: string, options: Abortable = {}): Promise<Service> {
     checkOptions(options, ["signal"]);
-    this.#checkOpen();
+    if (this.#closing) return rejectAsClosed();
     const [engine, { signal }] = [this.#engine, options];
     const step = native.Service.start(
       engine.node,
@@ -250,13 +253,8 @@ export class Node extends Opaque implements AsyncDisposable {
     }
   }
 
-  #checkOpen(): void {
-    if (this.#closing) throw closed("node");
-  }
-
   #offer(topic: string, payload: unknown, options: SendOptions, isSubmission: boolean) {
     checkOptions(options, ["anycast", "ttl", "signal"]);
-    this.#checkOpen();
     const isEncoded = payload instanceof Cbor;
     const step = this.#engine.node.offer(
       text("the topic", topic),
@@ -268,4 +266,10 @@ export class Node extends Opaque implements AsyncDisposable {
     );
     return this.#outbox.offer(step, options.signal);
   }
+}
+
+/** Yields first, because a loop that repeats its call would otherwise keep `close` from ending. */
+async function rejectAsClosed(): Promise<never> {
+  await yieldTask();
+  throw closed("node");
 }

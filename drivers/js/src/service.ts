@@ -54,8 +54,11 @@ export class Service extends Opaque implements AsyncIterable<Request>, AsyncDisp
   }
 }
 
-/** A call that awaits its answer. Call {@link reply} or {@link fail} once. */
-export class Request extends Opaque {
+/**
+ * A call that awaits its answer. Call {@link reply} or {@link fail} once. With `using`, a handler
+ * that throws fails the call, which would otherwise time out.
+ */
+export class Request extends Opaque implements Disposable {
   /** The node that signed the request. Any node of the realm can call. */
   readonly caller: string;
   readonly body: Uint8Array;
@@ -71,7 +74,15 @@ export class Request extends Opaque {
     this.#request = request;
   }
 
-  /** Sends the reply. Returns `false` if the caller has given up. */
+  /** How many more milliseconds the caller waits, at most. It is 0 after the answer. */
+  get timeLeft(): number {
+    return this.#request?.timeLeft() ?? 0;
+  }
+
+  /**
+   * Sends the reply, if need be on a later link. Returns `false` if the caller has given up, the
+   * node is closed, or too many replies wait for a link.
+   */
   reply(body: Uint8Array): boolean {
     bytes("the body", body);
     return this.#take().reply(body);
@@ -81,6 +92,11 @@ export class Request extends Opaque {
   fail(reason: string): boolean {
     text("the reason", reason);
     return this.#take().fail(reason);
+  }
+
+  /** Fails the call, unless it is answered. */
+  [Symbol.dispose](): void {
+    if (this.#request) this.#take().free();
   }
 
   #take(): native.Request {

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 
-import { opened, realm } from "./support/stations.js";
+import { eventually, PATIENCE } from "./support/processes.js";
+import { opened, realm, station } from "./support/stations.js";
 
 it("a call has a reply, or says why not", async (t) => {
   const team = await realm(t);
@@ -32,4 +33,71 @@ it("a call has a reply, or says why not", async (t) => {
   await alice.close();
   await serving;
   await assert.rejects(alice.serve("demo", "echo"), { code: "closed" });
+});
+
+/** A service, and a function that calls it from another node. */
+async function served(t) {
+  const { address } = await station(t);
+  const [target, caller] = [await opened(t, address), await opened(t, address)];
+  const call = (options) => caller.call("demo", target.id, "p", Uint8Array.of(7), options);
+  return { service: await target.serve("demo", "p"), call };
+}
+
+it("a request knows how long its caller waits", async (t) => {
+  const { service, call } = await served(t);
+  const reply = call({ timeout: 200_000 });
+  const request = await service.next();
+  const first = request.timeLeft;
+  assert.ok(first > 200_000 - PATIENCE && first <= 200_000);
+  await eventually(() => request.timeLeft < first);
+  request.reply(request.body);
+  assert.equal(request.timeLeft, 0);
+  await reply;
+});
+
+it("disposing of a request fails its call, unless that is answered", async (t) => {
+  const { service, call } = await served(t);
+  const failed = call();
+  (await service.next())[Symbol.dispose]();
+  await assert.rejects(failed, { reason: "failed", text: "the procedure sent no reply" });
+
+  const answered = call();
+  const request = await service.next();
+  request.reply(request.body);
+  request[Symbol.dispose]();
+  assert.deepEqual(await answered, Uint8Array.of(7));
+});
+
+it("leaving a loop fails no request that it has yielded", async (t) => {
+  const { service, call } = await served(t);
+  const reply = call();
+  let request;
+  for await (request of service) break;
+  assert.equal(request.reply(request.body), true);
+  assert.deepEqual(await reply, Uint8Array.of(7));
+});
+
+it("a loop that repeats a failed call lets its node reconnect", async (t) => {
+  const server = await station(t);
+  const node = await opened(t, server.address);
+  await server.kill();
+  await eventually(() => node.links[0].state !== "up");
+  const restarted = server.start();
+  const failure = () => node.call("demo", server.id, "p").catch((error) => error.reason);
+  const end = Date.now() + PATIENCE;
+  while ((await failure()) === "no_station") assert.ok(Date.now() < end, "no link has come up");
+  await restarted;
+  assert.equal(node.links[0].state, "up");
+});
+
+it("a loop that repeats a call of a closed node lets timers fire", async (t) => {
+  const node = await opened(t, (await station(t)).address);
+  await node.close();
+  for (const attempt of [() => node.call("demo", node.id, "p"), () => node.send("demo/a", 1)]) {
+    const timer = AbortSignal.timeout(5);
+    for (let count = 0; !timer.aborted; count++) {
+      assert.ok(count < 10_000, "the timer has not fired");
+      await assert.rejects(attempt(), { code: "closed" });
+    }
+  }
 });
