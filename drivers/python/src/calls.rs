@@ -92,6 +92,13 @@ impl Request {
         PyBytes::new(py, &self.body)
     }
 
+    /// How many more seconds the caller waits, at most. It is 0 once the request is answered.
+    #[getter]
+    fn time_left(&self) -> PyResult<f64> {
+        let left = self.call.lock()?.as_ref().map(IncomingCall::time_left);
+        Ok(left.unwrap_or_default().as_secs_f64())
+    }
+
     /// Sends the reply, without waiting. Returns False if it can no longer reach the caller.
     ///
     /// A body of more than 64 KiB raises `InvalidArgument`, and fails the call.

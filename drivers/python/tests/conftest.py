@@ -12,6 +12,7 @@ import sys
 import textwrap
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -175,6 +176,18 @@ def station():
 def node(station):
     with tidings.open(station.address) as node:
         yield node
+
+
+@pytest.fixture
+def ask(station, node):
+    """Calls a procedure, by default `p` of `node`, from another node, in the background."""
+    with ThreadPoolExecutor() as pool, tidings.open(station.address) as caller:
+
+        def ask(body=b"", timeout=PATIENCE, target=node.id, procedure="p"):
+            return pool.submit(caller.call, "demo", target, procedure, body, timeout=timeout)
+
+        ask.id = caller.id
+        yield ask
 
 
 @pytest.fixture

@@ -5,9 +5,10 @@ import contextlib
 import inspect
 import random
 import signal
+import time
 
 import pytest
-from conftest import PATIENCE, history, payloads
+from conftest import PATIENCE, history, payloads, until
 
 import tidings
 from tidings import aio
@@ -80,6 +81,39 @@ def test_a_task_that_never_waits_lets_others_run(station):
             for number in range(250):
                 await node.submit("demo/a", number)
             assert other.done()
+
+    asyncio.run(main())
+
+
+def test_a_busy_service_lets_others_run_before_each_request(station, ask):
+    async def main():
+        async with aio.open(station.address) as target:
+            service = await target.serve("demo", "p")
+            replies = [ask(target=target.id) for _ in range(4)]
+            for take in [service.next, aiter(service).__anext__] * 2:
+                work()
+                has_run = asyncio.Event()
+                asyncio.get_running_loop().call_soon(has_run.set)
+                (await take()).reply(b"done")
+                assert has_run.is_set()
+            assert [reply.result() for reply in replies] == [b"done"] * 4
+
+    def work():
+        time.sleep(0.2)
+
+    asyncio.run(main())
+
+
+def test_a_call_that_fails_at_once_lets_others_run(station):
+    async def main():
+        async with aio.open(station.address) as node:
+            station.close()
+            until(lambda: node.links[0].state != "up")
+            has_run = asyncio.Event()
+            asyncio.get_running_loop().call_soon(has_run.set)
+            with pytest.raises(tidings.CallError):
+                await node.call("demo", node.id, "p")
+            assert has_run.is_set()
 
     asyncio.run(main())
 

@@ -1,23 +1,9 @@
 """Calls and services."""
 
-from concurrent.futures import ThreadPoolExecutor
-
 import pytest
-from conftest import PATIENCE
+from conftest import PATIENCE, until
 
 import tidings
-
-
-@pytest.fixture
-def ask(station, node):
-    """Calls the procedure `p` of `node` from another node, in the background."""
-    with ThreadPoolExecutor() as pool, tidings.open(station.address) as caller:
-
-        def ask(body=b"", timeout=PATIENCE):
-            return pool.submit(caller.call, "demo", node.id, "p", body, timeout=timeout)
-
-        ask.id = caller.id
-        yield ask
 
 
 def test_a_request_gets_one_reply(node, ask):
@@ -29,6 +15,17 @@ def test_a_request_gets_one_reply(node, ask):
     assert reply.result() == b"HELLO"
     with pytest.raises(tidings.Closed, match="answered already"):
         request.reply(b"again")
+
+
+def test_a_request_knows_how_long_its_caller_waits(node, ask):
+    service = node.serve("demo", "p")
+    ask(timeout=200)
+    request = service.next(PATIENCE)
+    first = request.time_left
+    assert 200 - PATIENCE < first <= 200
+    until(lambda: request.time_left < first)
+    request.reply(b"")
+    assert request.time_left == 0
 
 
 def test_a_failed_or_dropped_request_fails_the_call(node, ask):

@@ -77,11 +77,14 @@ def _waiters() -> _Waiters:
     return found
 
 
-async def wait(step: Step[T], timeout: Duration | None = None) -> T:
-    """Polls `step` until it has a result. No `await` follows that, so a cancellation loses none."""
+async def wait(step: Step[T], timeout: Duration | None = None, *, yields: bool = False) -> T:
+    """Polls `step` until it has a result. No `await` follows that, so a cancellation loses none.
+
+    With `yields`, the other tasks run first, even if the budget is not used up.
+    """
     try:
         end = None if timeout is None else time.monotonic() + seconds("timeout", timeout)
-        if not next(_calls) % _BUDGET and _waiters().is_greedy():
+        if yields or (not next(_calls) % _BUDGET and _waiters().is_greedy()):
             await asyncio.sleep(0)
         # Most calls of a stream succeed at once, and finding the loop would cost a system call.
         if has_logs():

@@ -15,10 +15,12 @@ That happens in `open`, at a node's first publication, and when a reader with `r
 closes. An outbox also writes there, but `send` waits for the sync without blocking the loop.
 """
 
+import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import _loop_wait, _native
+from ._errors import CallError
 from ._handles import BaseNode, BaseReader, BaseService, Closable
 from ._latest import BaseLatest, Change
 from ._lifetime import finish_time, leaving_block
@@ -34,6 +36,9 @@ if TYPE_CHECKING:
 __all__ = ["Latest", "Node", "Presence", "Reader", "Service", "open"]
 
 _T = TypeVar("_T")
+
+# The seconds for which a failed call sleeps. Without a link, a loop of calls would never wait.
+_AFTER_FAILURE = 0.001
 
 
 def open(
@@ -168,7 +173,11 @@ class Node(BaseNode):
         timeout: Duration | None = None,
     ) -> bytes:
         """Sends an encrypted request, and returns the reply. See `tidings.Node.call`."""
-        return await wait(self._node.call(realm, target, procedure, body, timeout))
+        try:
+            return await wait(self._node.call(realm, target, procedure, body, timeout))
+        except CallError:
+            await asyncio.sleep(_AFTER_FAILURE)
+            raise
 
     async def serve(self, realm: str, procedure: str) -> "Service":
         """Offers a procedure. See `tidings.Node.serve`."""
@@ -245,19 +254,21 @@ class Service(BaseService, _AsyncClosable):
 
     async def next(self, timeout: Duration | None = None) -> Request | None:
         """Returns the next request, or None once the service is closed."""
-        return await wait(self._part.next(), timeout)
+        # A procedure may work for long without an `await`, while further requests queue up.
+        return await wait(self._part.next(), timeout, yields=True)
 
     def __aiter__(self) -> AsyncIterator[Request]:
-        return _Items(self._part.next)
+        return _Items(self._part.next, yields=True)
 
 
 class _Items(AsyncIterator[_T]):
     """Unlike a generator, it does not end with an exception."""
 
-    def __init__(self, step: Callable[[], Step[_T | None]]) -> None:
+    def __init__(self, step: Callable[[], Step[_T | None]], *, yields: bool = False) -> None:
         self._step = step
+        self._yields = yields
 
     async def __anext__(self) -> _T:
-        if (item := await wait(self._step())) is None:
+        if (item := await wait(self._step(), yields=self._yields)) is None:
             raise StopAsyncIteration
         return item
