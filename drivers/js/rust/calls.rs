@@ -55,7 +55,7 @@ impl Service {
 
     pub fn take(&self) -> Option<Request> {
         let node = self.0.node();
-        let request = node.lock_client(|client| self.0.poll_request(client))?;
+        let request = node.poll_client(|client, now| self.0.next_request(client, now))?;
         Some(Request(self.0.incoming(request)))
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use js_sys::{Array, Uint8Array};
 use tidings::internal::called_at;
+use tidings::internal::node::ReplyWait;
 use tidings::{Accepted, Client, LinkState, Publish, Refusal, StationRef};
 use tidings_common::NodeError;
 use tidings_common::files::NodeConfig;
@@ -218,6 +219,22 @@ impl Node {
         let node = self.0.clone();
         Step::new(async move {
             until(steps::flush(&node)).await?;
+            Ok(JsValue::NULL)
+        })
+    }
+
+    /// Ends the services, and refuses their unread requests.
+    #[wasm_bindgen(js_name = stopServing)]
+    pub fn stop_serving(&self) {
+        self.0
+            .with_client(|client, now| ReplyWait::new(client).poll(client, now));
+    }
+
+    /// The step that waits for the replies and flushes. The node then refuses further replies.
+    pub fn finish(&self, timeout: Option<f64>) -> Step {
+        let node = self.0.clone();
+        Step::new(async move {
+            until(steps::finish(&node, timeout.map(duration))).await?;
             Ok(JsValue::NULL)
         })
     }

@@ -115,6 +115,7 @@ export class Node extends Opaque implements AsyncDisposable {
   async flush(options: Abortable = {}): Promise<void> {
     checkOptions(options, ["signal"]);
     if (this.#closing) return rejectAsClosed();
+    await this.#outbox.drained(options.signal);
     await this.#flush(options.signal);
   }
 
@@ -198,6 +199,9 @@ export class Node extends Opaque implements AsyncDisposable {
   /**
    * Waits for the outcomes of all publications, and closes the node with its readers and services.
    * It rejects like {@link flush}, and the node is closed all the same.
+   *
+   * The node stops serving at once, and the callers of unread requests get `no_responder`. It waits
+   * for each reply that is given before it closes, but not for a request that you still hold.
    */
   async close(options: CloseOptions = {}): Promise<void> {
     checkOptions(options, ["timeout"]);
@@ -223,21 +227,29 @@ export class Node extends Opaque implements AsyncDisposable {
     };
     const { signal } = patience;
     const settle = async () => {
+      // `finish` does this too, but it must come after the publications that wait in line.
+      engine.node.stopServing();
       await engine.until(() => (this.#sending === 0 ? null : undefined), signal);
-      await this.#flush(signal);
+      await this.#outbox.drained(signal);
+      await this.#finish(timeout, signal);
     };
     await settle().catch(note);
     clearTimeout(timer);
+    // This warns of the replies that are left.
+    if (signal.aborted) await this.#finish(0).catch(note);
     // Closing settles the remaining publications as unknown, and this flush counts them.
-    const remaining = this.#flush(undefined, false);
+    const remaining = this.#flush();
     await Promise.all([remaining.catch(note), engine.close().catch(note)]);
     failures.push(...(await this.#parts.close()));
     await this.#key?.close();
     if (failures.length > 0) throw failures[0];
   }
 
-  async #flush(signal: AbortSignal | undefined, afterOffers = true): Promise<void> {
-    if (afterOffers) await this.#outbox.drained(signal);
+  async #finish(timeout: number | undefined, signal?: AbortSignal): Promise<void> {
+    await this.#engine.run(this.#engine.node.finish(timeout), signal);
+  }
+
+  async #flush(signal?: AbortSignal): Promise<void> {
     await this.#engine.run(this.#engine.node.flush(), signal);
   }
 

@@ -65,7 +65,7 @@ fn next_call(service: &Owned<OpenService<Node>>) -> Option<Option<IncomingCall>>
         return Some(None);
     };
     let node = service.node();
-    let Some(request) = node.poll_client(|client, _| service.poll_request(client)) else {
+    let Some(request) = node.poll_client(|client, now| service.next_request(client, now)) else {
         return node.is_closed().then_some(None);
     };
     Some(Some(service.incoming(request)))
@@ -100,6 +100,7 @@ impl Request {
     }
 
     /// Sends the reply, without waiting. Returns False if it can no longer reach the caller.
+    /// Without a link, the node keeps the reply for its next one.
     ///
     /// A body of more than 64 KiB raises `InvalidArgument`, and fails the call.
     fn reply(&self, body: &[u8]) -> PyResult<bool> {

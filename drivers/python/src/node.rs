@@ -222,6 +222,7 @@ impl Node {
     fn send_request(&self, node: &tidings_mio::Node, request: Publish) -> PyResult<Step> {
         if steps::uses_outbox(node, &request) {
             let step = Step::new(&self.node, |node| async move {
+                let _send = steps::begin_send(&node);
                 let stored = until(&node, steps::store(&node, request)).await?;
                 Ok(Accepted::from(stored))
             });
@@ -230,7 +231,9 @@ impl Node {
         let is_taken = Arc::new(AtomicBool::new(false));
         let awaited = Awaited::Outcome(Arc::clone(&is_taken));
         let step = Step::new(&self.node, |node| async move {
+            let send = steps::begin_send(&node);
             let pending = until(&node, steps::enqueue(&node, request)).await?;
+            send.handle_taken(pending.ticket());
             is_taken.store(true, Ordering::Relaxed);
             let mut step = steps::outcome(&node);
             let outcome = poll_fn(|context| {

@@ -51,9 +51,7 @@ def test_a_reader_keeps_its_dropped_node_open(station, node):
     asyncio.run(main())
 
 
-def test_a_dropped_node_stays_open_for_a_request_and_its_reply(station, monkeypatch):
-    monkeypatch.setattr(tidings._lifetime, "_LAST_REPLY", PATIENCE)
-
+def test_a_dropped_node_stays_open_for_a_request_and_its_reply(station):
     async def main():
         async with tidings.aio.open(station.address) as caller:
             target = await tidings.aio.open(station.address)

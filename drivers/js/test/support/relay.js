@@ -61,3 +61,23 @@ export async function relay(t, port, quietMs = 0) {
   defer(t, () => (network.cut(), server.close()));
   return network;
 }
+
+/** Returns an address that leads to the station at `address`, with this round trip. */
+export async function distant(t, address, roundTripMs) {
+  const url = new URL(address);
+  const station = { host: url.hostname, port: url.port, noDelay: true };
+  const pass = (from, to) => {
+    from.on("data", (bytes) => setTimeout(() => to.write(bytes), roundTripMs / 2));
+    from.on("close", () => setTimeout(() => to.end(), roundTripMs / 2));
+    from.on("error", () => {});
+  };
+  const server = createServer({ noDelay: true }, (near) => {
+    const far = connect(station);
+    pass(near, far);
+    pass(far, near);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  defer(t, () => server.close());
+  url.port = server.address().port;
+  return url.href;
+}

@@ -210,6 +210,10 @@ class Node(BaseNode):
     def close(self, timeout: Duration | None = None) -> None:
         """Flushes for up to a minute, and closes the node with its readers and services.
 
+        The node stops serving at once, and the callers of unread requests get "no_responder". It
+        waits for each earlier `send`, and for each reply that is given before it closes. It does
+        not wait for a request that you still hold, so answer those first.
+
         It first drains an outbox while that makes progress, and for 2 s if it cannot. What is left
         is logged, and waits for the next run. `timeout` limits both together.
 

@@ -25,8 +25,6 @@ from ._types import Duration
 _FINISH_INTERRUPTED = 2.0
 # The seconds that the exit hook leaves a closing thread for its report.
 _REPORT = 2.0
-# The seconds for which a dropped node that has served stays open. No flush waits for a reply.
-_LAST_REPLY = 2.0
 
 _AnyPart = _native.Latest | _native.Presence | _native.Reader | _native.Service
 _Part = TypeVar("_Part", bound=_AnyPart)
@@ -50,7 +48,6 @@ class Lifetime:
     def __init__(self, node: _native.Node, handle: object) -> None:
         self._node = node
         self._handles: set[ref[object]] = {ref(handle, self._forget)}
-        self._has_served = False
         _open.add(self)
         _close_at_exit(os.getpid())
 
@@ -61,7 +58,6 @@ class Lifetime:
     def adopt(self, part: _Part) -> _Part:
         """Makes `part` keep the node open, and close with it."""
         self._handles.add(ref(part, self._forget))
-        self._has_served |= isinstance(part, _native.Service)
         return part
 
     @contextmanager
@@ -99,8 +95,6 @@ class Lifetime:
         warnings.warn(text, ResourceWarning, stacklevel=2)
 
     def _close_dropped(self) -> None:
-        if self._has_served:
-            time.sleep(_LAST_REPLY)
         _dropped.add(self)
         try:
             self.close_or_log(None)
