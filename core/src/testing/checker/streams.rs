@@ -366,8 +366,17 @@ impl<'a> Walk<'a> {
     fn expects_from_one(&mut self, fact: &Fact) -> bool {
         let began = fact.date.min(WallMs::new(fact.of.epoch / 1000));
         let start = self.reader.accepted.filter(|_| !self.is_inherited);
-        start.is_some_and(|start| start.clock.saturating_add(SKEW_MS) < began)
-            && !self.progress(&fact.of).is_forgotten
+        start.is_some_and(|start| {
+            start.clock.saturating_add(SKEW_MS) < began && !self.began_before(fact, start)
+        }) && !self.progress(&fact.of).is_forgotten
+    }
+
+    /// Whether the run of `fact` began before `start`, and seems later because the reader's clock
+    /// was set back. Another subscription can bring its facts before a station accepts this one.
+    fn began_before(&self, fact: &Fact, start: Moment) -> bool {
+        let facts = self.checker.facts.numbered(&fact.of, 1, u64::MAX);
+        let mut published = facts.iter().filter_map(|known| known.published);
+        start.clock < self.latest_clock(start) && published.any(|at| at.precedes(start))
     }
 
     /// Rule 4 for the numbers from `first` to just before `fact`.
