@@ -515,9 +515,11 @@ impl Books {
                     let number = (of.publisher, of.topic.clone(), of.epoch, *seq, *seq);
                     reader.sealed.push(number);
                     let told = reader.unopened.entry(name).or_default();
-                    *told += 1;
+                    told.push(of.epoch);
+                    // Guessed epochs come first, so publications without an epoch use those.
+                    told.sort_unstable();
                     let was_over = sent.iter().any(|sent| self.latest > sent.until);
-                    assert!(*told <= sent.len() || was_over, "told twice");
+                    assert!(told.len() <= sent.len() || was_over, "told twice");
                 }
                 Notice::CaughtUp => {
                     let is_owed = reader.floor.is_some() && !reader.is_caught_up;
@@ -564,9 +566,11 @@ impl Books {
             if is_delivered || reader.was_skipped(sent) && !reader.overdue.contains(&sent.hash) {
                 continue;
             }
-            let told = unopened.get_mut(&sent.name());
-            if let Some(told) = told.filter(|told| **told > 0 && reader.was_unopened(sent)) {
-                *told -= 1;
+            let fits = |epoch: &u64| sent.epoch.is_none_or(|own| own == *epoch);
+            if let Some(told) = unopened.get_mut(&sent.name())
+                && let Some(at) = told.iter().position(fits)
+            {
+                told.remove(at);
                 continue;
             }
             // Once a publisher has filled its share of the table, only a lane recognises a copy. It

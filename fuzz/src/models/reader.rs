@@ -36,8 +36,9 @@ pub struct Reader {
     pub passed: Option<Vec<Range>>,
     /// The sequences that it may have forgotten, and then continued at a later number.
     pub resynced: Vec<Range>,
-    pub unopened: BTreeMap<Name, usize>,
-    /// The numbers of those notices, which include the epoch.
+    /// The epoch of each `Unopened` notice, by the publication that it names.
+    pub unopened: BTreeMap<Name, Vec<u64>>,
+    /// The numbers of those notices, whatever their keys.
     pub sealed: Vec<Range>,
     /// The epoch of the last fact of each publisher and topic.
     pub epochs: BTreeMap<(NodeId, &'static str), Option<u64>>,
