@@ -258,9 +258,10 @@ impl<'a> Walk<'a> {
             // set back to before the expiry of a publication that it has forgotten.
             let latest = self.latest_clock(at);
             let is_set_back = at.clock < latest && fact.expiry() < latest;
-            // Without an epoch, only the table of recent publications shows a copy.
-            let is_evicted = fact.of.epoch == 0
-                && self.checker.facts.count() > self.checker.limits(self.reader.run).dedup_entries;
+            // Without an epoch, only the table of recent publications shows a copy. It is full for
+            // a publisher that has taken more than half of it.
+            let share = self.checker.limits(self.reader.run).dedup_entries / 2;
+            let is_evicted = fact.of.epoch == 0 && self.checker.facts.count() > share;
             if !self.progress(&fact.of).may_repeat(fact) {
                 if !is_set_back && !is_evicted {
                     self.report(2, at, fact, " a second time");
