@@ -246,10 +246,7 @@ impl<'a> Judge<'a> {
         let is_covered = |write: &Known| {
             let covers =
                 |it: &Notice| matches!(it, Notice::Gap { from, .. } if *from <= write.fact.date);
-            self.losses.iter().any(covers)
-                && write
-                    .published
-                    .is_some_and(|at| world.had_outage(at.date, self.date))
+            self.losses.iter().any(covers) && world.had_outage_on_way(write, self.date)
         };
         world.is_mesh()
             && match shown {

@@ -376,6 +376,12 @@ impl World {
         from <= accepted && published.date.saturating_sub(behind) <= to
     }
 
+    /// Whether an outage may have delayed a fact, or the copies of it, as of `date`.
+    pub(super) fn had_outage_on_way(&self, known: &Known, date: WallMs) -> bool {
+        let from = known.published.map_or(known.fact.date, |at| at.date);
+        self.had_outage(from, known.accepted.map_or(date, |at| at.date))
+    }
+
     /// Whether each station of a mesh has surely copied a fact by `date`.
     ///
     /// mesh.md, "Kept realms": a station stores a gap in place of what its peer has removed, and
@@ -383,7 +389,7 @@ impl World {
     pub(super) fn is_everywhere(&self, known: &Known, date: WallMs) -> bool {
         let from = known.published.map_or(known.fact.date, |at| at.date);
         let to = known.accepted.map_or(date, |at| at.date);
-        let was_delayed = self.had_outage(from, to);
+        let was_delayed = self.had_outage_on_way(known, date);
         let to = if was_delayed { date } else { to };
         !self.is_mesh()
             || (!was_delayed || self.still_keeps(known.fact.realm, from, date))

@@ -1,4 +1,4 @@
-use tidings::code::DropReason;
+use tidings::code::{DropReason, GapReason};
 use tidings::internal::checker::{Entry, Fact, ViewState};
 use tidings::latest::{Change, ViewId};
 use tidings::testbed::Testbed;
@@ -188,4 +188,33 @@ fn a_loss_explains_a_removal_after_the_next_load_only_if_that_change_has_waited(
     assert_eq!(verdict(&[QueueLoss, TakeLoss, Load, TakeRemoval]), "");
     let late = verdict(&[QueueLoss, TakeLoss, Load, Drain, TakeRemoval]);
     assert_says(&late, "without a reason");
+}
+
+#[test]
+fn a_gap_explains_only_the_removal_of_a_value_that_a_station_may_not_have_copied() {
+    let verdict = |is_mesh, outage_at, gap_from| {
+        let (mut site, view, _) = with_view();
+        if is_mesh {
+            site.checker.world.add_station(id("other station"));
+        }
+        site.checker.publish(date(100), fact(1, 100), true);
+        site.outage(outage_at, 200);
+        let gap = Notice::Gap {
+            from: date(gap_from),
+            to: date(200),
+            reason: GapReason::Expired,
+            count: None,
+        };
+        let changes = [Change::Loss(gap.into()), Change::Removed(TOPIC.into())];
+        site.write(
+            site.desk,
+            200,
+            changes.map(|it| Entry::ViewChanged(view, it)),
+        );
+        site.verdict(7)
+    };
+    assert_eq!(verdict(true, 100, 100), "");
+    assert_says(&verdict(false, 100, 100), "without a reason");
+    assert_says(&verdict(true, 150, 100), "without a reason");
+    assert_says(&verdict(true, 100, 150), "without a reason");
 }
