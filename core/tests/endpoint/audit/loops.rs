@@ -269,6 +269,14 @@ fn a_reader_must_resume_from_its_own_stored_position() {
 }
 
 #[test]
+fn the_audit_names_both_mistakes_if_an_old_position_is_also_that_of_another_reader() {
+    let error = Site::new(StoresTwoReadersUnderTheirFilter).play(24);
+    let message = error.unwrap_err().to_string();
+    let names_both = message.contains("a name of its own") && message.contains("durable");
+    assert!(names_both, "{message}");
+}
+
+#[test]
 #[should_panic = "call `audit` before `take_over`"]
 fn an_audit_cannot_begin_in_the_middle_of_a_run() {
     let mut site = Site::with(Setup::private("demo/acme"), Plain, |_, _| {});

@@ -96,6 +96,8 @@ pub(in super::super) enum Breach {
     NoPosition(String),
     OldEntropy,
     OldEpoch,
+    /// Two readers have had the same position, so either mistake explains it.
+    OldOrForeignPosition(String),
     /// It has the reader's filter.
     OldPosition(String),
     Overdue(Debt),
@@ -123,9 +125,10 @@ impl Breach {
             Self::Overslept => "wake by the deadline",
             Self::OldEntropy => "start with new entropy",
             Self::OldEpoch => "start with the stored epoch",
-            Self::ForeignPosition(_) | Self::NoPosition(_) | Self::OldPosition(_) => {
-                "resume from the stored position"
-            }
+            Self::ForeignPosition(_)
+            | Self::NoPosition(_)
+            | Self::OldOrForeignPosition(_)
+            | Self::OldPosition(_) => "resume from the stored position",
         }
     }
 }
@@ -155,6 +158,11 @@ impl fmt::Display for Breach {
             Self::OldEpoch => {
                 "`Endpoint::new` has not got the last bound that was called `stored`; call that \
                  only when the write is durable, and load the bound at each start"
+            }
+            Self::OldOrForeignPosition(filter) => {
+                write!(f, "a reader of {filter:?} ")?;
+                "resumes from an older position, or from another reader's; store each under a name \
+                 of its own, and call `stored` only when the write is durable"
             }
             Self::OldPosition(filter) => {
                 write!(f, "a reader of {filter:?} ")?;

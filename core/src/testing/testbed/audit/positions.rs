@@ -77,7 +77,10 @@ impl Positions {
         let index = match best {
             Some((Fit::Exact, index)) => index,
             Some((Fit::Wrong, index)) if self.0[index].positions.contains(&position) => {
-                return Err(Breach::OldPosition(filter));
+                return Err(match is_foreign {
+                    true => Breach::OldOrForeignPosition(filter),
+                    false => Breach::OldPosition(filter),
+                });
             }
             _ if is_foreign => return Err(Breach::ForeignPosition(filter)),
             Some((Fit::Wrong, _)) if is_first_run => return Err(Breach::NoPosition(filter)),
