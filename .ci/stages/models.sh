@@ -12,14 +12,16 @@ vectors() {
     python3 vectors/check.py
 }
 
-# Random runs of endpoints and the exhaustive search, beyond the few seconds of `cargo test`.
+# promise [ENDPOINT_SEEDS STEPS TOKIO_SEEDS]: the random runs and the exhaustive search, beyond the
+# few seconds of `cargo test`.
 promise() {
     TIDINGS_RANDOM_SEEDS=${1:-100} TIDINGS_SEARCH_STEPS=${2:-4} \
         cargo test --locked --workspace --test endpoint --test client -- random_runs exhaustive::
+    TIDINGS_RANDOM_SEEDS=${3:-100} cargo test --locked --workspace --test bed -- random_runs
 }
 
 long_promise() {
-    promise 5000 6
+    promise 5000 6 1000
 }
 
 sim() {
