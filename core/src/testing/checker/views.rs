@@ -320,16 +320,22 @@ impl<'a> Judge<'a> {
         let (Some(published), Some(accepted)) = (new.published, new.accepted) else {
             return false;
         };
-        let is_later = match (old.published, old.accepted) {
-            _ if new.fact.of.publisher == old.fact.of.publisher => {
-                (old.fact.of.epoch, old.fact.seq) < (new.fact.of.epoch, new.fact.seq)
-            }
+        let is_stored_later = match (old.published, old.accepted) {
             // The stations of a mesh can disagree about writes that cross on their links.
             (Some(at), Some(_)) if world.is_mesh() && world.had_outage(at.date, accepted.date) => {
                 false
             }
             (_, Some(at)) => at.precedes(published),
             (_, None) => false,
+        };
+        // WIRE.md: "Two runs of one key can overlap, so an entry of an older epoch still counts if
+        // it follows its publisher's newest entry that counted", by its date. An outbox and the
+        // calls that bypass it overlap in that way.
+        let is_later = match (&old.fact, &new.fact) {
+            (old, new) if old.of.publisher != new.of.publisher => is_stored_later,
+            (old, new) if old.of.epoch == new.of.epoch => old.seq < new.seq,
+            (old, new) if old.of.epoch < new.of.epoch => old.date <= new.date || is_stored_later,
+            (old, new) => old.date < new.date && is_stored_later,
         };
         // A fact that the sources refuse leaves the value as it is.
         is_later
