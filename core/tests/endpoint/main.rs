@@ -31,14 +31,7 @@ mod waiting;
 
 // The loop of the example `member` imports `crate::system`.
 use self::audit::examples::system;
-
-/// The seeds that an environment variable selects, as a count such as `5000` or as a range such as
-/// `17..18`. Without the variable, they are the first `default_count`.
-fn seeds(variable: &str, default_count: u64) -> std::ops::Range<u64> {
-    let text = std::env::var(variable).unwrap_or_else(|_| default_count.to_string());
-    let (first, end) = text.split_once("..").unwrap_or(("0", &text));
-    first.parse().unwrap()..end.parse().unwrap()
-}
+use self::random::campaign::seeds;
 
 /// For `driver`, which a fuzz target also compiles without TLS.
 fn with_tls(setup: tidings::testbed::Setup) -> tidings::testbed::Setup {

@@ -3,10 +3,14 @@
 //! A seed draws a `Plan`. If its run fails, the test shrinks the plan, and prints the seed, the
 //! remaining steps and the violation. `TIDINGS_RANDOM_SEEDS` selects the seeds, as a count such as
 //! `5000` or as a range such as `17..18`.
+//!
+//! The random runs of the tokio driver share all modules but `application`, `outbox` and `run`.
 
 mod application;
 mod basic;
+pub(crate) mod campaign;
 mod dice;
+mod hosts;
 mod limits;
 mod outbox;
 mod plan;
@@ -14,7 +18,7 @@ mod run;
 mod wide;
 
 use self::plan::{Commits, Plan, Realm, Role, Step, TOPICS, Who};
-use self::run::{Failure, run};
+use self::run::run;
 
 const SEEDS_VARIABLE: &str = "TIDINGS_RANDOM_SEEDS";
 const DEFAULT_SEEDS: u64 = 10;
@@ -73,34 +77,5 @@ fn a_reader_beyond_a_backup_gets_a_gap_although_the_log_has_grown_again() {
 }
 
 fn all_pass(draw: fn(u64) -> Plan, seeds: impl IntoIterator<Item = u64>) {
-    let mut failed = Vec::new();
-    for seed in seeds {
-        let plan = draw(seed);
-        if let Some(failure) = run(&plan).into_iter().next() {
-            println!("seed {seed} fails: {}\n", shrink(plan, failure));
-            failed.push(seed);
-        }
-    }
-    assert!(failed.is_empty(), "these seeds fail: {failed:?}");
-}
-
-/// Removes steps as long as the run fails in the same way, and describes what is left.
-fn shrink(mut plan: Plan, mut failure: Failure) -> String {
-    let mut size = plan.steps.len().div_ceil(2);
-    while size > 0 {
-        let mut start = 0;
-        while start < plan.steps.len() {
-            let mut shorter = plan.clone();
-            shorter
-                .steps
-                .drain(start..plan.steps.len().min(start + size));
-            let mut failures = run(&shorter).into_iter();
-            match failures.find(|it| it.kind == failure.kind) {
-                Some(same) => (plan, failure) = (shorter, same),
-                None => start += size,
-            }
-        }
-        size /= 2;
-    }
-    format!("{}\n{plan}", failure.message)
+    campaign::assert_all_pass(draw, |_, plan| run(plan), seeds);
 }
