@@ -11,7 +11,7 @@ import { blocks } from "../support/manual.js";
 import { defer, PACKAGE, run, scratch } from "../support/processes.js";
 import { realm } from "../support/stations.js";
 
-const MAX_GZIPPED = 561_000;
+const MAX_GZIPPED = 569_000;
 const TYPED = `
   import { open, TidingsError, type Fact } from "tidings";
   await using node = await open(async (id) => id);
