@@ -12,7 +12,7 @@
 //! last checkpoint, closes the node, waits for the output, saves the position and logs the ledger.
 //! Unless an error has its own exit code, a possible loss gives `Exit::Lost`. Facts that could not
 //! be written count as lost too, unless a later run will repeat them or the output's reader has
-//! exited. So does a history whose proof a signal has cut short.
+//! exited. `--complete` also gives that code if a signal cuts the history short.
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
