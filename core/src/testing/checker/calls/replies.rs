@@ -151,7 +151,7 @@ impl Judge<'_> {
         let arrival = |sent: WallMs| sent.saturating_add(AMPLE_MS + queued * QUEUED_MS);
         let is_early = |sent| given <= sent && arrival(sent) <= self.call.deadline;
         let sent = given.max(link.from);
-        let end = link.to.or(run.is_stopped.then_some(run.seen_at));
+        let end = link.to.or_else(|| run.is_stopped.then_some(run.seen_at));
         self.service.finished.is_some_and(is_early)
             || is_early(sent)
                 && end.is_none_or(|end| arrival(sent) <= end)
