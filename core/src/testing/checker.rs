@@ -389,8 +389,8 @@ impl Checker {
         sorted(found)
     }
 
-    /// When the wait for something [`missing`](Self::missing) began. A reader with a backlog gets an
-    /// item long after its publication, and the application's time for it starts only then.
+    /// When the wait for something [`missing`](Self::missing) began. A reader with a backlog gets
+    /// an item long after its publication, and the application's time for it starts only then.
     pub(crate) fn awaited_since(&self, missing: &Violation) -> WallMs {
         let readers = self.readers.iter();
         let of_node = readers.filter(|it| it.runs(self) && it.node(self) == missing.node);
