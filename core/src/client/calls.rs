@@ -57,7 +57,7 @@ impl Calls {
             sender: Sender::default(),
             replies: Replies::new(limits, stations),
             is_finished: false,
-            links_at_wake: Vec::new(),
+            links_at_wake: Vec::with_capacity(stations),
             deadline: None,
             answers_lost: 0,
         }
