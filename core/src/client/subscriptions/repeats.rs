@@ -40,7 +40,8 @@ struct Digest {
 pub(super) struct Repeats {
     /// Its key is secret, so a publisher cannot make two payloads look equal.
     hash: KeyedHash,
-    /// For each digest, a hash of its sequence and number.
+    /// For each digest, a hash of its sequence and number. A fact without an epoch has its id
+    /// here, because its publisher may use the number again after a restart.
     numbers: Vec<u64>,
     digests: Vec<Digest>,
     /// The index of the oldest entry.
@@ -62,10 +63,13 @@ impl Repeats {
     /// Records a fact that its lane has taken. `delivery` is the fact's own, or an opened copy.
     #[inline]
     pub(super) fn insert(&mut self, fact: &Fact, delivery: &Delivery) {
-        if fact.offer.anycast || fact.offer.epoch == 0 {
+        if fact.offer.anycast {
             return;
         }
-        let number = self.number(&fact.key, delivery);
+        let number = match fact.offer.epoch {
+            0 => fact.id,
+            _ => self.number(&fact.key, delivery),
+        };
         let digest = Digest {
             id: fact.id,
             payload: self.payload(delivery),
@@ -93,6 +97,16 @@ impl Repeats {
         {
             self.digests[at].payload = self.payload(fact);
         }
+    }
+
+    /// Whether an expired fact without an epoch is a copy. The duplicate table does not have it,
+    /// and its lane may since have guessed a restart. A view recognises its copies itself.
+    #[inline]
+    pub(super) fn is_copy_without_epoch(&self, fact: &Fact) -> bool {
+        fact.offer.epoch == 0
+            && fact.delivery.historic
+            && fact.delivery.view_part.is_none()
+            && self.numbers.contains(&fact.id)
     }
 
     /// Compares a fact with the one that had its number. Returns `None` without a digest.

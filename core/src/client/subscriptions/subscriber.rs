@@ -130,6 +130,10 @@ impl Subscriber {
             self.queue_tally(cx, fact);
             return true;
         }
+        if self.repeats.is_copy_without_epoch(fact) {
+            cx.host.count_fault(ObjectFault::Duplicate);
+            return true;
+        }
         let (Offer { epoch, seq, .. }, publisher) = (fact.offer, &fact.key.publisher);
         self.lanes.start.handle_fact(fact);
         let id = self.lanes.open(cx, fact);

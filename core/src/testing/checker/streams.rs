@@ -263,7 +263,7 @@ impl<'a> Walk<'a> {
             let share = self.checker.limits(self.reader.run).dedup_entries / 2;
             let is_evicted = fact.of.epoch == 0 && self.checker.facts.count() > share;
             if !self.progress(&fact.of).may_repeat(fact) {
-                if !is_set_back && !is_evicted && !self.may_have_lost_guess(fact, latest) {
+                if !is_set_back && !is_evicted {
                     self.report(2, at, fact, " a second time");
                 }
                 return;
@@ -278,17 +278,6 @@ impl<'a> Walk<'a> {
             let progress = self.progress(&fact.of);
             progress.passed = progress.passed.max(fact.seq);
         }
-    }
-
-    /// Whether the subscriber may have forgotten the sequence that it guessed for an expired fact
-    /// without an epoch. Only its lane knows such a fact, and stated epochs displace a guessed one.
-    fn may_have_lost_guess(&self, fact: &Fact, clock: WallMs) -> bool {
-        let displaces = |id: &FactId| {
-            let other = &self.checker.facts[*id].fact.of;
-            other.epoch != 0
-                && (other.publisher, &other.topic) == (fact.of.publisher, &fact.of.topic)
-        };
-        fact.of.epoch == 0 && fact.expiry() < clock && self.arrived.iter().any(displaces)
     }
 
     /// Rule 3 for a late fact, which needs a passed number or a greater epoch.
