@@ -70,6 +70,11 @@ impl<N: NodeHandle> OpenService<N> {
         tidings::internal::node::next_request(client, now, self.id)
     }
 
+    /// Like [`Self::next_request`], but it can return a request that has expired during a sleep.
+    pub fn poll_request(&self, client: &mut Client) -> Option<Request> {
+        client.poll_request(self.id)
+    }
+
     /// Wraps a request for the application.
     pub fn incoming(&self, request: Request) -> IncomingCall {
         IncomingCall::new(self.node.client_ref(), request)
