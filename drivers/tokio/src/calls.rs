@@ -113,7 +113,7 @@ impl Service {
     pub async fn next(&self) -> Option<IncomingCall> {
         // Tokio's budget would allow 128 requests in a row, however long each of them takes.
         if self.owes_turn.swap(false, Ordering::Relaxed) {
-            tokio::task::yield_now().await;
+            self.open.node().let_links_write().await;
         }
         let node = self.open.node();
         let request = node.next(|client| self.open.next_request(client, node.engine().clock.now()));

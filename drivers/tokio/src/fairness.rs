@@ -1,7 +1,8 @@
-//! Keeps a loop that repeats a failing call from starving its runtime.
+//! Keeps a program's loop from starving the node's own tasks.
 //!
 //! A call that fails without waiting gives no other task a turn. On one thread, the node could then
-//! never reconnect, and so the call would fail for ever.
+//! never reconnect, and so the call would fail for ever. Likewise, a service that takes one queued
+//! request after another would hold back its replies.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -12,6 +13,8 @@ use crate::engine::Lifecycle;
 
 /// A yield alone would keep the runtime busy, which stops a paused clock.
 const PAUSE: Duration = Duration::from_millis(1);
+/// Other tasks may keep giving the links new output, so a service yields at most this often.
+const MOST_YIELDS: usize = 8;
 
 impl Node {
     /// Awaits a call, and pauses if it has failed at once.
@@ -30,6 +33,17 @@ impl Node {
             self.pause().await;
         }
         result
+    }
+
+    /// Yields until the links have had their turn to write. One yield is not enough, because a
+    /// link's task may have yielded too, and tokio may resume it after the caller.
+    pub(crate) async fn let_links_write(&self) {
+        for _ in 0..MOST_YIELDS {
+            tokio::task::yield_now().await;
+            if !self.engine().lock().has_due_link() {
+                return;
+            }
+        }
     }
 
     /// Lets the node's tasks and timers run.

@@ -33,6 +33,8 @@ pub(super) struct Entry {
     pub(super) closing: Option<CloseReason>,
     /// The links that wait until this one has had its turn.
     pub(super) followers: Vec<LinkId>,
+    /// Whether the task was woken for output that it has not gathered yet.
+    pub(super) is_due: bool,
 }
 
 impl Entry {
@@ -42,7 +44,14 @@ impl Entry {
             writer: None,
             closing: None,
             followers: Vec::new(),
+            is_due: false,
         }
+    }
+
+    /// Notes that the link's task runs, and returns one of the links that have waited for that.
+    pub(super) fn take_turn(&mut self) -> Option<LinkId> {
+        self.is_due = false;
+        self.followers.pop()
     }
 }
 
@@ -76,6 +85,7 @@ impl Caller<'_> {
             }
             Self::Thread(_) | Self::Other => {}
         }
+        entry.is_due = true;
         entry.wake.notify_one();
     }
 }

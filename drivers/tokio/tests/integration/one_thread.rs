@@ -35,17 +35,22 @@ impl Remote {
     async fn call(&self, count: usize, within: Duration) -> (Node, Service, Results) {
         let node = up(node(2, &self.station)).await;
         let service = node.serve(realm(), "echo", TIMEOUT).await.unwrap();
-        let (sender, results) = mpsc::channel();
-        for _ in 0..count {
-            let (caller, sender) = (self.caller.clone(), sender.clone());
-            self.runtime
-                .spawn(async move { sender.send(caller.call(&echo().timeout(within)).await) });
-        }
+        let results = self.start_calls(count, &echo().timeout(within));
         while node.memory().line("calls").unwrap().used < count {
             assert!(results.try_recv().is_err(), "a call has ended early");
             sleep(Duration::from_millis(1)).await;
         }
         (node, service, results)
+    }
+
+    fn start_calls(&self, count: usize, call: &Call) -> Results {
+        let (sender, results) = mpsc::channel();
+        for _ in 0..count {
+            let (caller, sender, call) = (self.caller.clone(), sender.clone(), call.clone());
+            self.runtime
+                .spawn(async move { sender.send(caller.call(&call).await) });
+        }
+        results
     }
 }
 
@@ -67,6 +72,16 @@ async fn begin(mut call: Pin<&mut impl Future>) {
     assert!(poll_fn(|context| Poll::Ready(call.as_mut().poll(context).is_pending())).await);
 }
 
+/// Answers requests, and blocks the thread at each until the reply to the one before has arrived.
+async fn answer_in_lockstep(service: &Service, results: Results, count: usize) {
+    service.next().await.unwrap().reply("").unwrap();
+    for _ in 1..count {
+        let request = service.next().await.unwrap();
+        assert_eq!(results.recv().unwrap(), Ok(Vec::new()));
+        request.reply("").unwrap();
+    }
+}
+
 #[test]
 fn a_reply_just_before_finish_arrives() {
     with_remote(|remote| async move {
@@ -81,12 +96,20 @@ fn a_reply_just_before_finish_arrives() {
 fn each_reply_leaves_before_the_work_on_the_next_request_blocks_the_thread() {
     with_remote(|remote| async move {
         let (_node, service, results) = remote.call(100, TIMEOUT).await;
+        answer_in_lockstep(&service, results, 100).await;
+    });
+}
+
+#[test]
+fn a_reply_leaves_although_its_link_has_yielded_during_a_long_read() {
+    with_remote(|remote| async move {
+        // After this call, the caller has the key for its further requests.
+        let (_node, service, _results) = remote.call(1, TIMEOUT).await;
         service.next().await.unwrap().reply("").unwrap();
-        for _ in 1..100 {
-            let request = service.next().await.unwrap();
-            assert_eq!(results.recv().unwrap(), Ok(Vec::new()));
-            request.reply("").unwrap();
-        }
+        let large = Call::new(realm(), id(2), "echo", vec![0; 20_000]).timeout(TIMEOUT);
+        let results = remote.start_calls(30, &large);
+        std::thread::sleep(Duration::from_millis(300)); // The requests fill the socket meanwhile.
+        answer_in_lockstep(&service, results, 30).await;
     });
 }
 
