@@ -18,6 +18,7 @@
 //! # Ok(()) }
 //! ```
 
+mod delay;
 mod past;
 mod refusals;
 mod values;

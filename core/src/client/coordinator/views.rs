@@ -144,7 +144,7 @@ impl Surroundings for Client {
         let for_keys = backlog.map_or(0, |backlog| backlog.waiting.items);
         Reading {
             start: self.upstream.start_offset(id),
-            is_waiting: for_keys + self.admission.deferred.load_of(id).items > 0,
+            waiting: for_keys + self.admission.deferred.load_of(id).items,
             has_outstanding_peer: self.upstream.outstanding(id) > 0,
         }
     }

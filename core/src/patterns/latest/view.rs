@@ -25,6 +25,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 
+use super::delay::Delay;
 use super::refusals::{Admitted, Refusals, Refused};
 use super::values::Values;
 use super::{Change, Obstacle, Status, ViewId};
@@ -86,8 +87,8 @@ pub(crate) trait Surroundings {
 pub(crate) struct Reading {
     /// The offset at which the station has accepted it, unless the request has ended.
     pub(crate) start: Option<u64>,
-    /// Whether facts wait for a key or a lookup.
-    pub(crate) is_waiting: bool,
+    /// How many facts wait for a key or a lookup.
+    pub(crate) waiting: usize,
     /// Whether the station may lack facts that one of its peers has.
     pub(crate) has_outstanding_peer: bool,
 }
@@ -133,7 +134,7 @@ pub struct View {
     /// The links that have refused the feed since the last pause, and the latest reason.
     refusing: Vec<LinkId>,
     refusal: Option<SubscribeRefusal>,
-    delay: Option<&'static str>,
+    delay: Delay,
     /// Whether a value since the last load could not be decrypted, and the group of one that
     /// another token may open.
     has_unopened: bool,
@@ -198,7 +199,7 @@ impl View {
             silent_at: Instant::ORIGIN,
             refusing: Vec::new(),
             refusal: None,
-            delay: None,
+            delay: Delay::default(),
             has_unopened: false,
             locked_group: None,
             status: Status::Loading,
@@ -238,9 +239,9 @@ impl View {
         });
         self.update_status(now, client, !links.is_empty());
         let review = match self.status {
-            Status::Live => Some(self.silent_at),
+            Status::Live => soonest(Some(self.silent_at), self.delay.poll_timeout()),
             // A delay can end without an item, if the lookup refuses the publisher.
-            _ => self.delay.map(|_| now.mono.saturating_add(FIRST_PAUSE)),
+            _ => (self.delay.holds_up(now.mono)).then(|| now.mono.saturating_add(FIRST_PAUSE)),
         };
         let deadlines = [self.reload_at, copies_at, ask_at, expiry, review];
         deadlines.into_iter().fold(None, soonest)
@@ -335,7 +336,7 @@ impl View {
         let is_feed = self.feed == Some(from);
         match *notice {
             Notice::CaughtUp => self.handle_caught_up(now, client, from),
-            Notice::Delayed { reason, .. } => self.delay = Some(reason),
+            Notice::Delayed { reason, .. } => self.delay.reason = Some(reason),
             Notice::SubscriptionRefused { reason, .. } if is_feed => {
                 self.refusing.extend(self.request.view_link);
                 self.refusal = Some(reason).filter(|it| *it != SubscribeRefusal::Draining);
@@ -404,7 +405,7 @@ impl View {
             if now.mono < until {
                 return Some(until);
             }
-            if feed.has_outstanding_peer || feed.is_waiting {
+            if feed.has_outstanding_peer || feed.waiting > 0 {
                 self.values.set_log_shorter(true);
             }
         }
@@ -598,18 +599,17 @@ impl View {
         {
             self.refusal = None;
         }
-        if !self.subscriptions().any(|id| client.reading(id).is_waiting) {
-            self.delay = None;
-        }
+        let waiting = self.subscriptions().map(|id| client.reading(id).waiting);
+        self.delay.update(now.mono, waiting.sum());
         let keys = self.locked_group.filter(|_| has_link);
         let keys = keys.and_then(|group| Some(Obstacle::Keys(group, client.key_refusal(group)?)));
         let refusal = self.refusal.map(Obstacle::Station).or(keys);
-        self.obstacle = refusal.or_else(|| self.delay.map(Obstacle::Delayed));
+        self.obstacle = refusal.or_else(|| self.delay.reason.map(Obstacle::Delayed));
         let status = match self.phase {
             _ if refusal.is_some() => Status::Refused,
             _ if self.feed.is_none() => Status::Offline,
             Phase::Following if self.silent_at <= now.mono => Status::Offline,
-            Phase::Following if self.delay.is_none() => Status::Live,
+            Phase::Following if !self.delay.holds_up(now.mono) => Status::Live,
             _ => Status::Loading,
         };
         if mem::replace(&mut self.status, status) != status {

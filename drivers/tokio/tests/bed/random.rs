@@ -52,6 +52,11 @@ fn a_view_shows_the_later_write_of_two_overlapping_epochs() {
 }
 
 #[test]
+fn a_view_is_not_live_while_its_request_for_a_key_goes_unanswered() {
+    all_pass([180]);
+}
+
+#[test]
 fn a_plan_gives_the_same_bytes_twice() {
     let digest = || run(1, &draw(1)).digest;
     assert_eq!(digest(), digest());
