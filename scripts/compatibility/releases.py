@@ -71,7 +71,9 @@ SIXTH = Release("0.1.5", "7b137460")
 SEVENTH = Release("0.1.6", "730b78ff")
 # This one added the wrapped position of an `Endpoint`, and keeps the saves of an upload.
 EIGHTH = Release("0.1.7", "031c48e8")
-RELEASES = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH]
+# This one added the outbox in flash, and its store.
+NINTH = Release("0.1.8", "9d720873")
+RELEASES = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH]
 
 
 def build_commands(releases: list[Release]) -> None:
