@@ -48,8 +48,9 @@ impl Entry {
         }
     }
 
-    /// Notes that the link's task runs, and returns one of the links that have waited for that.
-    pub(super) fn take_turn(&mut self) -> Option<LinkId> {
+    /// Notes that the link's task runs, and returns one of the links that have waited for that. One
+    /// method does both, so that a turn without followers looks its link up only once.
+    pub(super) fn start_turn_and_pop_follower(&mut self) -> Option<LinkId> {
         self.is_due = false;
         self.followers.pop()
     }

@@ -11,24 +11,25 @@ use crate::Subscribe;
 const QUEUED_PER_KEY: usize = 32_768;
 
 impl Client {
-    /// Enlarges the default queue if a burst would overflow it. Returns how many facts each lane
-    /// must be able to keep, or 0 if the subscription has no bursts.
-    pub(super) fn fit_to_bursts(&self, request: &mut Subscribe) -> usize {
-        let limits = &self.config.limits;
+    /// The number of facts that one lookup or one key can release to the subscription at once, or
+    /// `None` if its facts wait for neither.
+    pub(super) fn largest_burst(&self, request: &Subscribe) -> Option<usize> {
         // A reader that withholds credit holds whole bursts for the driver's resolver too.
         let resolves = request.sources.needs_lookups()
             && (self.realm_key(request.realm).is_some() || request.withholds_credit());
         let pulls = request.group.is_some_and(|id| self.groups.pulls_keys(id));
-        let per_verdict = resolves.then_some(limits.sources.held_per_key as usize);
-        let Some(burst) = per_verdict.max(pulls.then_some(QUEUED_PER_KEY)) else {
-            return 0;
-        };
+        let per_verdict = resolves.then_some(self.config.limits.sources.held_per_key as usize);
+        per_verdict.max(pulls.then_some(QUEUED_PER_KEY))
+    }
+
+    /// Makes room for `burst` facts in the queue, unless the application has chosen its capacity.
+    pub(super) fn enlarge_default_queue(&self, request: &mut Subscribe, burst: usize) {
         // A pausing stream leaves the burst in its lanes. A longer queue would exhaust `held_bytes`
         // before it pauses.
         if !request.withholds_credit() {
+            let limits = &self.config.limits;
             let capacity = limits.queue_capacity + burst.min(limits.facts_per_share());
             request.queue_capacity.get_or_insert(capacity);
         }
-        limits.facts_per_share()
     }
 }
