@@ -60,8 +60,9 @@
 //! ```
 //!
 //! The bed can also cause random faults, run a driver loop of your own, and check that nothing was
-//! lost, repeated or reordered without a notice. The module `testbed` shows how. It hosts only
-//! endpoints, so it cannot run a program that is built on `tidings-tokio` or `tidings-mio`.
+//! lost, repeated or reordered without a notice. The module `testbed` shows how. To run a tokio
+//! program on the same bed, use the module `testbed` of `tidings-tokio`. A program that is built on
+//! `tidings-mio` needs real sockets.
 //!
 //! # The modules
 //!
