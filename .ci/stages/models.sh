@@ -78,7 +78,8 @@ mutants() {
 }
 
 coverage() {
-    find_published_vectors
+    # scripts/coverage runs every test, so the tests of those vectors must skip themselves.
+    has_published_vectors || export TIDINGS_SKIPS=allow
     cargo_tool cargo-llvm-cov 0.9.1 llvm-cov
     # The LLVM tools must match the compiler's LLVM version.
     local llvm bin

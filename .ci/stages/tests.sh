@@ -6,14 +6,9 @@ build() {
 }
 
 tests() {
-    find_published_vectors
     need faketime nats-server node openssl promtool strace
     local without=()
-    # No stage can install those vectors, so only `full` insists on them.
-    if [ -z "${TIDINGS_PUBLISHED_VECTORS:-}" ] && ! is_full; then
-        echo "!! not run: the tests of published_vectors. set TIDINGS_PUBLISHED_VECTORS"
-        without=(--skip published_vectors::)
-    fi
+    has_published_vectors || without=(--skip published_vectors::)
     $test_command -- "${without[@]}"
 }
 
@@ -50,8 +45,9 @@ namespaces() {
 
 # The commands share one release build of the workspace, except the last.
 soak() {
-    find_published_vectors
     need nats-server
+    local without=()
+    has_published_vectors || without=(--skip published_vectors::)
     cargo build --locked --release --workspace --examples # the faults also run the guide's programs
     local sim=$target/release/examples/sim test=(cargo test --locked --release --workspace --test)
     local cli=("${test[@]}" cli -- --include-ignored)
@@ -71,7 +67,7 @@ soak() {
     "$sim" --capacity --count 3000
     "$sim" --issuers --count 20000
     "$sim" --latest --count 20000
-    TIDINGS_CHURN_MEMBERS=10000 "${test[@]}" groups
+    TIDINGS_CHURN_MEMBERS=10000 "${test[@]}" groups -- "${without[@]}"
     TIDINGS_CLUSTER_PUBLICATIONS=200000 "${cli[@]}" backbone:: \
         --skip faults:: --test-threads 2
     "${test[@]}" cli -- --ignored daily_use:: --test-threads 2
@@ -123,11 +119,10 @@ built() {
     "$target/debug/$1" "${@:2}"
 }
 
-# The AES-GCM vectors belong to another project. The tests read them from a folder beside this one.
-find_published_vectors() {
-    local found=("$PWD"/../*/data/seal_scheme1_events.json)
-    if [ -z "${TIDINGS_PUBLISHED_VECTORS:-}" ] && [ -e "${found[0]}" ]; then
-        export TIDINGS_PUBLISHED_VECTORS=${found[0]%/*}
-    fi
-    echo "published vectors: ${TIDINGS_PUBLISHED_VECTORS:-none}"
+# Macula publishes vectors for its AES-GCM seal and its requests for group keys. They are not ours to
+# redistribute, and no stage can install them, so their tests run only if you name their folder.
+has_published_vectors() {
+    [ -z "${TIDINGS_PUBLISHED_VECTORS:-}" ] || return 0
+    echo "!! not run: the tests of Macula's vectors. set TIDINGS_PUBLISHED_VECTORS to their folder"
+    return 1
 }

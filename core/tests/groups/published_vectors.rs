@@ -1,5 +1,5 @@
-//! Runs another system's published vectors for seal scheme 1 and for group key requests. This
-//! project may not redistribute them, so they are read from the folder that
+//! Runs Macula's published vectors (`macula-io/macula` on GitHub) for seal scheme 1 and for group
+//! key requests. This project may not redistribute them, so they are read from the folder that
 //! `TIDINGS_PUBLISHED_VECTORS` names. Without that variable, the tests are skipped.
 
 use serde_json::Value;
