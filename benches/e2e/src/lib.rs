@@ -63,9 +63,12 @@ struct Args {
     /// Repeat each load's first system with the programs `tidings` and `clients` in this folder
     #[arg(long, value_name = "DIR")]
     baseline: Option<PathBuf>,
-    /// Replace the table in this Markdown page, and write the plot beside it
+    /// Replace the table of private realms in this Markdown page, and write the plot beside it
     #[arg(long, value_name = "FILE", conflicts_with_all = ["only", "loads"])]
     write: Option<PathBuf>,
+    /// Replace the table of the other loads in this Markdown page
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["only", "loads"])]
+    write_open: Option<PathBuf>,
     /// Run as a publisher or subscriber
     #[arg(long, hide = true)]
     job: Option<String>,
@@ -148,12 +151,16 @@ fn run(args: Args) -> Result<()> {
         fill(table, rounds, &programs, baseline.as_ref())?;
         println!("\n## {}\n\n{table}", table.name.title());
     }
+    for table in &mut tables {
+        table.rows.retain(|row| row.system != System::Baseline);
+    }
+    let (private, open): (Vec<_>, Vec<_>) = tables.iter().partition(|it| it.name.is_private());
     if let Some(page) = args.write {
-        for table in &mut tables {
-            table.rows.retain(|row| row.system != System::Baseline);
-        }
-        report::write(&page, "Figures", &report::summary(&tables))?;
+        report::write(&page, "Figures", &report::summary(&private))?;
         plot::draw(&page.with_extension("svg"), &tables)?;
+    }
+    if let Some(page) = args.write_open {
+        report::write(&page, "Open realms", &report::summary(&open))?;
     }
     Ok(())
 }

@@ -246,6 +246,11 @@ impl LoadName {
         }
     }
 
+    /// Whether the load runs in a private realm of `tidings up`.
+    pub(crate) fn is_private(self) -> bool {
+        self.systems().contains(&System::Private)
+    }
+
     /// The system by whose figures the others are divided.
     pub(crate) fn peer(self) -> Option<System> {
         self.systems().iter().copied().find(|it| it.is_jetstream())

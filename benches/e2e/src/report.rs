@@ -133,7 +133,7 @@ impl fmt::Display for Table {
 }
 
 /// The main figure of each load and system, in one table.
-pub(crate) fn summary(tables: &[Table]) -> String {
+pub(crate) fn summary(tables: &[&Table]) -> String {
     let mut text = String::from(
         "| Load | System | µs | Publisher + server + subscribers | × JetStream |\n\
          |---|---|--:|--:|--:|\n",
