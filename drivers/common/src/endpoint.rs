@@ -40,7 +40,7 @@ use tidings_tls::internal::{Resolve, resolve_with};
 
 pub use self::files::Files;
 use crate::files::{FileError, NodeConfig};
-pub use crate::net::transport::dial_failure;
+pub use crate::net::dial_failure::dial_failure;
 #[cfg(feature = "outbox")]
 pub use crate::node::outbox::inline::Outbox;
 use crate::node::{Context, Subject};

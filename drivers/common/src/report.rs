@@ -9,6 +9,8 @@ use tidings::diagnostic::Diagnostic;
 use tracing::dispatcher;
 use tracing::subscriber::NoSubscriber;
 
+use crate::net::dial_failure;
+
 type Callback = dyn Fn(Diagnostic) + Send + Sync;
 
 /// The destination of `Action::Report`. The default logs under the target `tidings::report`.
@@ -33,7 +35,8 @@ impl Reporter {
         if code == DiagnosticCode::DeliveryResumed || reason == CloseReason::Normal.text() {
             tracing::info!(target: "tidings::report", count, station, reason, "{}", code.text());
         } else {
-            tracing::warn!(target: "tidings::report", count, station, reason, "{}", code.text());
+            let cause = dial_failure::message_of(reason);
+            tracing::warn!(target: "tidings::report", count, station, reason, cause, "{}", code.text());
         }
         if let Some(callback) = &self.0 {
             contain_panic("report", || (callback.0)(diagnostic));

@@ -370,26 +370,5 @@ pub fn would_block(error: &io::Error) -> bool {
     error.kind() == ErrorKind::WouldBlock
 }
 
-/// The failure code for a connection error.
-pub fn dial_failure(error: &io::Error) -> &'static str {
-    match DIAL_FAILURES.iter().find(|(kind, _)| *kind == error.kind()) {
-        Some((_, code)) => code,
-        None => TlsFault::Io.text(),
-    }
-}
-
-/// The first kind of error that has this code from [`dial_failure`].
-pub(crate) fn dial_failure_kind(code: &str) -> Option<ErrorKind> {
-    let known = DIAL_FAILURES.iter().find(|(_, known)| *known == code);
-    known.map(|(kind, _)| *kind)
-}
-
-const DIAL_FAILURES: [(ErrorKind, &str); 4] = [
-    (ErrorKind::ConnectionRefused, "connection_refused"),
-    (ErrorKind::HostUnreachable, "unreachable"),
-    (ErrorKind::NetworkUnreachable, "unreachable"),
-    (ErrorKind::TimedOut, "connect_timeout"),
-];
-
 #[cfg(test)]
 pub(crate) mod tests;

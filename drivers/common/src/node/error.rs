@@ -13,7 +13,7 @@ use tidings::{
 };
 use tidings_tls::{TlsFault, TlsFaults};
 
-use crate::net::transport::dial_failure_kind;
+use crate::net::dial_failure;
 use crate::{AddressError, StartError, WaitError};
 
 /// Why opening a node, sending or reading has failed.
@@ -89,7 +89,7 @@ impl NodeError {
             #[cfg(feature = "files")]
             Self::File(error) | Self::OutboxFull(error) => error.io_kind(),
             Self::Start(error) => error.io_kind(),
-            Self::Unreachable(code) => dial_failure_kind(code),
+            Self::Unreachable(code) => dial_failure::kind_of(code),
             _ => None,
         }
     }
@@ -143,6 +143,9 @@ impl fmt::Display for NodeError {
             Self::Unreachable("unknown_host") => f.write_str(
                 "cannot connect: unknown_host; check the station's name and this host's name servers",
             ),
+            Self::Unreachable(code) if let Some(message) = dial_failure::message_of(code) => {
+                write!(f, "cannot connect: {message} ({code})")
+            }
             Self::Unreachable(code) => match TlsFault::from_text(code) {
                 Some(fault) => write!(f, "cannot connect: {fault}"),
                 None => write!(

@@ -1,12 +1,12 @@
 //! A node that dials through a function of the program's. The bed is one such function, and
 //! most of these tests use another, with a real station.
 
-use std::io;
+use std::io::{self, ErrorKind};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use tidings::Sources;
 use tidings_suite::help::{TIMEOUT, key};
-use tidings_tokio::{Node, NodeBuilder, NodeId, StationServer};
+use tidings_tokio::{Node, NodeBuilder, NodeError, NodeId, StationServer};
 use tokio::io::{BufWriter, DuplexStream, copy_bidirectional, duplex};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -83,4 +83,33 @@ async fn a_connector_that_never_answers_times_out() {
     let builder = bed.node(bed.invite("pump")).connector(silent);
     let error = Node::open(builder).await.unwrap_err();
     assert!(error.to_string().contains("connect_timeout"), "{error}");
+}
+
+/// Returns why a node cannot be opened whose connector always ends with `failure`.
+async fn error_after(failure: fn() -> io::Error) -> NodeError {
+    let bed = crate::private_bed(0);
+    let failing = move |_, _| async move { Err::<DuplexStream, _>(failure()) };
+    let builder = bed.node(bed.invite("pump")).connector(failing);
+    Node::open(builder).await.unwrap_err()
+}
+
+#[tokio::test(start_paused = true)]
+async fn open_fails_with_the_error_of_its_connector() {
+    const CAUSE: &str = "the proxy wants a password";
+    let error = error_after(|| io::Error::other(CAUSE)).await;
+    assert!(error.to_string().contains(CAUSE), "{error}");
+    assert!(matches!(error, NodeError::Unreachable("io")));
+
+    let error = error_after(|| io::Error::new(ErrorKind::ConnectionRefused, CAUSE)).await;
+    assert!(error.to_string().contains(CAUSE), "{error}");
+    assert_eq!(error.io_kind(), Some(ErrorKind::ConnectionRefused));
+
+    let error = error_after(|| ErrorKind::PermissionDenied.into()).await;
+    assert!(error.to_string().contains("permission denied"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn open_says_that_its_connector_has_panicked() {
+    let error = error_after(|| panic!("a planted panic")).await.to_string();
+    assert!(error.contains("the connector has panicked"), "{error}");
 }
