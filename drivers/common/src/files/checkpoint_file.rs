@@ -129,6 +129,11 @@ pub fn cache_only_small_checkpoints(file: &mut CheckpointFile) {
     file.checkpoint.take_if(|it| it.len() > file.max_cached);
 }
 
+/// The path with which a file was opened. This function is outside the compatibility promise.
+pub fn checkpoint_path(file: &CheckpointFile) -> &Path {
+    &file.path
+}
+
 /// The content of a checkpoint file.
 pub fn checkpoint_text(realm: RealmId, filter: &str, checkpoint: &[u8]) -> String {
     text_parts(realm, filter, checkpoint).collect()

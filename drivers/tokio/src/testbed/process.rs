@@ -9,20 +9,21 @@ use std::task::Waker;
 
 use tidings::testbed::Host;
 use tidings::{Entropy, Item, Now, Seed, SubscriptionId};
-use tidings_common::internal::{Simulation, Turns};
+use tidings_common::CheckpointFile;
+use tidings_common::internal::{Simulation, Turns, checkpoint_path};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout};
 
 use super::world::World;
 use crate::connector::Signal;
 use crate::engine::Engine;
-use crate::node::NodeHost;
+use crate::node::{NodeHost, Observer};
 
 /// The work of one task, until a crash takes it away.
 type Work = Mutex<Option<Turns>>;
 
 #[derive(Debug)]
-pub(crate) struct Process {
+pub(super) struct Process {
     world: Weak<World>,
     pub(super) host: Host,
     runtime: Handle,
@@ -52,21 +53,6 @@ impl Process {
         }
     }
 
-    /// Gives the bed the node that has just started.
-    pub(crate) fn attach(&self, engine: &Arc<Engine<NodeHost>>) {
-        match self.world() {
-            Some(world) => world.lock().attach(self.host, engine),
-            None => engine.begin_close(),
-        }
-    }
-
-    /// Tells the checker of an item that the application gets. Call it outside the engine's lock.
-    pub(crate) fn consume(&self, reader: SubscriptionId, item: &Item) {
-        if let Some(world) = self.world() {
-            world.lock().bed.consume(self.host, reader, item);
-        }
-    }
-
     /// Returns `None` after a crash, or if the bed is gone.
     pub(super) fn world(&self) -> Option<Arc<World>> {
         self.world.upgrade().filter(|_| !self.has_crashed())
@@ -77,10 +63,6 @@ impl Process {
         for work in tasks.iter().filter_map(Weak::upgrade) {
             *lock(&work) = None;
         }
-    }
-
-    pub(crate) fn has_crashed(&self) -> bool {
-        lock(&self.tasks).is_none()
     }
 
     pub(super) fn suspend(&self) {
@@ -95,6 +77,32 @@ impl Process {
     /// Sets the clocks, and ends a suspend.
     pub(super) fn run_from(&self, now: Now) {
         *lock(&self.clocks) = Clocks::Running(now, Instant::now());
+    }
+}
+
+impl Observer for Process {
+    fn attach(&self, engine: &Arc<Engine<NodeHost>>) {
+        match self.world() {
+            Some(world) => world.lock().attach(self.host, engine),
+            None => engine.begin_close(),
+        }
+    }
+
+    fn handle_position_file(&self, file: &CheckpointFile) {
+        if let Some(world) = self.world() {
+            let (path, has_content) = (checkpoint_path(file), file.checkpoint().is_some());
+            world.lock().files.handle_use(path, has_content);
+        }
+    }
+
+    fn consume(&self, reader: SubscriptionId, item: &Item) {
+        if let Some(world) = self.world() {
+            world.lock().bed.consume(self.host, reader, item);
+        }
+    }
+
+    fn has_crashed(&self) -> bool {
+        lock(&self.tasks).is_none()
     }
 }
 

@@ -19,6 +19,7 @@ use tidings::{Entropy, Rng, Seed};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
+use super::files::Files;
 use super::process::Process;
 use crate::engine::Engine;
 use crate::node::NodeHost;
@@ -36,6 +37,7 @@ pub(super) struct World {
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) bed: Testbed,
+    pub(super) files: Files,
     /// One moment on tokio's clock and on the bed's.
     origin: (Instant, tidings::Instant),
     running: BTreeMap<Host, Running>,
@@ -63,6 +65,7 @@ impl World {
         let state = State {
             origin: (Instant::now(), guests::time(&bed)),
             bed,
+            files: Files::default(),
             running: BTreeMap::new(),
             epochs: BTreeMap::new(),
             rng: Seed::new(entropy.draw()).fork("streams"),

@@ -2,6 +2,7 @@
 
 mod connector;
 mod crashes;
+mod leftovers;
 mod orders;
 mod random;
 mod repeatable;
