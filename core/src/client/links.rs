@@ -155,7 +155,7 @@ impl Links {
             unresponsive: BTreeSet::new(),
             dialler: Dialler::new(now, &config.stations, seed, actions)
                 .with_max_wait(config.max_retry_wait)
-                .avoiding_wrong_keys(),
+                .avoiding_misdirected(),
             resend_for: config.resend_for,
             pass: None,
         }

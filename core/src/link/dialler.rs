@@ -6,9 +6,10 @@
 //! until the station is removed or the dialler is closed. The last errors stay for the owner's
 //! status.
 //!
-//! If another key answers at a station's address, a further attempt is unlikely to help, and each
-//! costs a handshake. While a client has another link, each such answer therefore doubles its wait,
-//! up to `MAX_WRONG_KEY_WAIT`. When its last link ends, it dials those stations at once.
+//! If a station's name does not resolve, or another key answers there, its address is *misdirected*.
+//! That is normal for a spare station, so a further attempt is unlikely to help, and each costs a
+//! lookup or a handshake. While a client has another link, each such failure therefore doubles its
+//! wait, up to `MAX_MISDIRECTED_WAIT`. When its last link ends, it dials those stations at once.
 //!
 //! Each station also has the [`Growth`] of a client's timeouts. Those of a dial return to their
 //! defaults here, when a link has lasted.
@@ -34,8 +35,10 @@ use crate::{LinkId, NodeId, StationRef};
 /// How long a driver may take to report the result of a dial. This covers a slow DNS lookup, the
 /// connection and the TLS handshake.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(60);
-/// The longest wait before a client that has a link dials a station with a wrong key again.
-const MAX_WRONG_KEY_WAIT: Duration = Duration::from_secs(600);
+/// The longest wait before a client that has a link dials a misdirected address again.
+const MAX_MISDIRECTED_WAIT: Duration = Duration::from_secs(600);
+/// The reason that drivers report for a name that does not resolve.
+const UNKNOWN_HOST: &str = "unknown_host";
 /// The reason that is reported for a dial without a result.
 pub(crate) const DIAL_UNANSWERED: &str = "dial_unanswered";
 
@@ -58,8 +61,8 @@ pub(crate) struct ConfiguredStation {
     /// The identity that the station must prove. `None` accepts any station.
     expected: Option<NodeId>,
     backoff: Backoff,
-    /// The longest wait since a wrong key began to answer a client. Zero after any other result.
-    wrong_key_wait: Duration,
+    /// The longest wait since a client found the address misdirected. Zero after any other result.
+    misdirected_wait: Duration,
     removed: bool,
     /// Whether a dial has timed out, and the driver may still report its result.
     overdue: bool,
@@ -114,7 +117,7 @@ pub(crate) struct Dialler {
     dials_failed: u64,
     closed: bool,
     max_wait: Duration,
-    avoids_wrong_keys: bool,
+    avoids_misdirected: bool,
 }
 
 impl Dialler {
@@ -131,7 +134,7 @@ impl Dialler {
             dials_failed: 0,
             closed: false,
             max_wait: Duration::MAX,
-            avoids_wrong_keys: false,
+            avoids_misdirected: false,
         };
         let added = expected.iter().filter_map(|id| dialler.add(now, *id, seed));
         actions.extend(added.map(|station| Action::Dial { station }));
@@ -143,10 +146,10 @@ impl Dialler {
         Self { max_wait, ..self }
     }
 
-    /// Waits beyond that limit for a station with a wrong key, while another link works. This suits
-    /// a client, which any one station can serve. A station needs each of its peers.
-    pub(crate) fn avoiding_wrong_keys(mut self) -> Self {
-        self.avoids_wrong_keys = true;
+    /// Waits beyond that limit for a misdirected address, while another link works. This suits a
+    /// client, which any one station can serve. A station needs each of its peers.
+    pub(crate) fn avoiding_misdirected(mut self) -> Self {
+        self.avoids_misdirected = true;
         self
     }
 
@@ -167,7 +170,7 @@ impl Dialler {
         let added = ConfiguredStation {
             expected,
             backoff: Backoff::new(seed.fork(&alloc::format!("redial {n}"))),
-            wrong_key_wait: Duration::ZERO,
+            misdirected_wait: Duration::ZERO,
             removed: false,
             overdue: false,
             established_at: None,
@@ -265,8 +268,8 @@ impl Dialler {
         }
         if found.state == DialState::Dialling {
             self.dials_failed += 1;
-            let has_wrong_key = reason == LinkError::WrongStation.text();
-            self.schedule_retry(now, station, false, has_wrong_key);
+            let is_misdirected = reason == LinkError::WrongStation.text() || reason == UNKNOWN_HOST;
+            self.schedule_retry(now, station, false, is_misdirected);
         } else {
             found.overdue = false;
         }
@@ -340,11 +343,16 @@ impl Dialler {
         let last_end = self.get_mut(station).and_then(|found| found.last_end);
         let unavailable = last_end == Some(CloseReason::Draining)
             || matches!(error, Some(LinkError::RefusedByStation(Full | Draining)));
-        let has_wrong_key = error == Some(LinkError::WrongStation);
+        let is_misdirected = error == Some(LinkError::WrongStation);
         let had_link = self.has_link();
-        self.schedule_retry(now, station, unavailable && others_connected, has_wrong_key);
+        self.schedule_retry(
+            now,
+            station,
+            unavailable && others_connected,
+            is_misdirected,
+        );
         if had_link && !self.has_link() {
-            self.end_waits_for_wrong_keys(now.mono);
+            self.end_misdirected_waits(now.mono);
         }
     }
 
@@ -353,10 +361,10 @@ impl Dialler {
         self.stations.iter().any(|it| it.established_at.is_some())
     }
 
-    fn end_waits_for_wrong_keys(&mut self, now: Instant) {
+    fn end_misdirected_waits(&mut self, now: Instant) {
         for (n, found) in self.stations.iter_mut().enumerate() {
             if let DialState::Waiting(at) = &mut found.state
-                && !found.wrong_key_wait.is_zero()
+                && !found.misdirected_wait.is_zero()
             {
                 let station = StationRef(n as u16);
                 self.retries.cancel(Some(*at), station);
@@ -371,7 +379,7 @@ impl Dialler {
         now: Now,
         station: StationRef,
         prefer_others: bool,
-        has_wrong_key: bool,
+        is_misdirected: bool,
     ) {
         let has_link = self.has_link();
         let Some(found) = self.stations.get_mut(usize::from(station.0)) else {
@@ -387,13 +395,13 @@ impl Dialler {
             (found.lookup_growth, found.tls_growth) = Default::default();
         }
         let mut wait = (found.backoff.after(uptime, prefer_others)).min(self.max_wait);
-        let earlier = core::mem::take(&mut found.wrong_key_wait);
-        if has_wrong_key && self.avoids_wrong_keys {
+        let earlier = core::mem::take(&mut found.misdirected_wait);
+        if is_misdirected && self.avoids_misdirected {
             if has_link && !earlier.is_zero() {
-                wait = earlier.saturating_add(earlier).min(MAX_WRONG_KEY_WAIT);
+                wait = earlier.saturating_add(earlier).min(MAX_MISDIRECTED_WAIT);
             }
             // After an outage of the other links, the doubling continues where it had stopped.
-            found.wrong_key_wait = wait.max(earlier);
+            found.misdirected_wait = wait.max(earlier);
         }
         let at = now.mono.saturating_add(wait);
         found.state = DialState::Waiting(at);

@@ -139,9 +139,10 @@ impl TwoHosts {
 }
 
 #[test]
-fn each_further_wrong_key_doubles_the_wait_while_another_link_works() {
+fn each_further_wrong_key_or_unknown_name_doubles_the_wait_while_another_link_works() {
     let in_tls = |hosts: &mut TwoHosts| hosts.wait_after("wrong_station");
-    for attempt in [in_tls, TwoHosts::wait_after_wrong_challenge] {
+    let in_lookup = |hosts: &mut TwoHosts| hosts.wait_after("unknown_host");
+    for attempt in [in_tls, TwoHosts::wait_after_wrong_challenge, in_lookup] {
         let mut hosts = TwoHosts::new();
         let waits = Vec::from_iter((0..14).map(|_| attempt(&mut hosts)));
         assert!(waits[0] <= 800, "{waits:?}");
@@ -165,19 +166,19 @@ fn another_failure_ends_the_long_waits_for_a_wrong_key() {
 }
 
 #[test]
-fn a_client_without_a_link_dials_a_wrong_key_at_once_and_then_as_usual() {
-    let mut hosts = TwoHosts::new();
-    for _ in 0..14 {
-        hosts.wait_after("wrong_station");
-    }
-    let now = at(hosts.ms);
-    let failed = hosts
-        .client
-        .handle_dial_failed(now, SECOND, "wrong_station");
-    failed.unwrap();
-    hosts.disconnect(hosts.first.id);
-    assert_eq!(hosts.wait(), 0);
-    for _ in 0..14 {
-        assert!((250..=8000).contains(&hosts.wait_after("wrong_station")));
+fn a_client_without_a_link_dials_a_wrong_key_or_an_unknown_name_at_once_and_then_as_usual() {
+    for reason in ["wrong_station", "unknown_host"] {
+        let mut hosts = TwoHosts::new();
+        for _ in 0..14 {
+            hosts.wait_after(reason);
+        }
+        let now = at(hosts.ms);
+        let failed = hosts.client.handle_dial_failed(now, SECOND, reason);
+        failed.unwrap();
+        hosts.disconnect(hosts.first.id);
+        assert_eq!(hosts.wait(), 0);
+        for _ in 0..14 {
+            assert!((250..=8000).contains(&hosts.wait_after(reason)));
+        }
     }
 }
