@@ -1,7 +1,7 @@
 //! What an outbox writes to its node's journal. One on disk has only the events of its sender.
 
 use super::items::Fact;
-use crate::SequenceId;
+use crate::{SequenceId, WallMs};
 
 /// One event at an outbox. A `u128` is the key of a record.
 #[derive(Debug)]
@@ -31,4 +31,7 @@ pub enum OutboxEvent {
     },
     /// The application has heard that the fact survives a power cut.
     Stored(u128),
+    /// The stations have not routed the fact's signature with this date, so the outbox may replace
+    /// it. This variant is outside the compatibility promise.
+    Withdrawn(u128, WallMs),
 }

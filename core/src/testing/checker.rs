@@ -9,7 +9,7 @@
 //! |---|---|---|
 //! | 1 to 5: sent and wanted, once, in order, holes, time to live | `streams` | no |
 //! | 6: each fact that is owed arrives, or a notice covers it | `losses`, `samples` | yes |
-//! | 6, for the facts that an outbox has stored | `outboxes` | no |
+//! | 6 and 8, for the facts that an outbox has stored | `outboxes` | no |
 //! | 7: views | `views` | yes |
 //! | 8: each notice of loss has a cause | `notices`, `limits` | yes |
 //! | 9: submissions | `submissions` | yes |
@@ -261,6 +261,9 @@ impl Checker {
             }
             Entry::Dropped => self.runs[run.0].drops.push(at),
             Entry::Returned(id, item) => {
+                if let Seen::Fact { fact, .. } = &item {
+                    self.outboxes.handle_arrival(fact);
+                }
                 readers.update(run, id, |it| it.add_returned(at, facts.intern(item)));
             }
             Entry::Outbox(event) => {

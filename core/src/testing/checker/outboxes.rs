@@ -9,17 +9,24 @@
 //! explains its `skipped`. All its signatures are one fact, so a second one that arrives is a
 //! repeat, and a `conflict` between them has no cause.
 //!
+//! Readers of 0.1.8 report such a `conflict` if two signatures have overlapping lifetimes, and
+//! today's readers would hide that. So rule 8 also holds for the outbox itself: once a signature
+//! has reached a reader, the outbox makes no overlapping one, unless it has withdrawn the first.
+//!
 //! Of an outbox on disk, the checker sees only the sender. Its facts count as published once they
 //! are signed, and are owed once a station has accepted them.
 
 use alloc::format;
 use alloc::vec::Vec;
 
-use super::facts::{FactId, Facts};
-use super::{Checker, Moment, Run, Violation};
-use crate::NodeId;
+use super::facts::{FactId, Facts, Number};
+use super::{Checker, Moment, Run, SKEW_MS, Violation};
 use crate::collections::btree::{BTreeMap, BTreeSet};
-use crate::journal::OutboxEvent;
+use crate::journal::{Fact, OutboxEvent};
+use crate::{NodeId, WallMs};
+
+/// An outbox that has lost a slot waits this long, so a longer lifetime counts only as far.
+const LONGEST_LIFE_MS: u64 = 10 * 60 * 1000 + SKEW_MS;
 
 #[derive(Debug, Default)]
 pub(super) struct Outboxes {
@@ -33,12 +40,44 @@ pub(super) struct Outboxes {
     vanished: Vec<(Moment, FactId)>,
     /// When a node that owed facts has started without its slots.
     without_slots: Vec<(Moment, NodeId)>,
+    /// When a fact was signed again too early, and the date of its earlier signature.
+    overlaps: Vec<(Moment, FactId, WallMs)>,
+    /// Each fact that has reached a reader, with the date of that signature.
+    arrivals: BTreeSet<(Number, WallMs)>,
 }
 
 #[derive(Debug)]
 struct Record {
     fact: FactId,
     is_owed: bool,
+    /// Those that the outbox has not withdrawn, through all of its runs.
+    signatures: Vec<Signature>,
+}
+
+#[derive(Debug)]
+struct Signature {
+    /// The true time at which it was made.
+    made: WallMs,
+    /// Its lifetime, by its node's clock.
+    first: WallMs,
+    last: WallMs,
+}
+
+impl Signature {
+    fn of(at: Moment, fact: &Fact) -> Self {
+        Self {
+            made: at.date,
+            first: fact.date,
+            last: (fact.expiry()).min(fact.date.saturating_add(LONGEST_LIFE_MS)),
+        }
+    }
+
+    /// An outbox that has waited for the longest lifetime is not to blame if its clock goes back.
+    fn overlaps(&self, earlier: &Self) -> bool {
+        self.first <= earlier.last
+            && earlier.first <= self.last
+            && self.made < earlier.made.saturating_add(LONGEST_LIFE_MS)
+    }
 }
 
 impl Outboxes {
@@ -66,11 +105,18 @@ impl Outboxes {
                     self.without_slots.push((at, node));
                 }
             }
-            OutboxEvent::Numbered(key, fact) | OutboxEvent::Signed(key, fact) => {
-                self.busy.insert(run);
-                let (fact, is_owed) = (facts.publish_stored(at, fact), false);
-                let record = self.records.entry((node, key));
-                record.or_insert_with(|| Record { fact, is_owed }).fact = fact;
+            OutboxEvent::Numbered(key, fact) => {
+                self.add_record((run, node), key, facts.publish_stored(at, fact));
+            }
+            OutboxEvent::Signed(key, fact) => {
+                let signature = Signature::of(at, &fact);
+                self.add_record((run, node), key, facts.publish_stored(at, fact));
+                self.add_signature((node, key), at, signature);
+            }
+            OutboxEvent::Withdrawn(key, date) => {
+                if let Some(record) = self.records.get_mut(&(node, key)) {
+                    record.signatures.retain(|it| it.first != date);
+                }
             }
             OutboxEvent::Stored(key) => {
                 if let Some(record) = self.records.get_mut(&(node, key)) {
@@ -89,6 +135,31 @@ impl Outboxes {
                     self.handle_empty(node, at);
                 }
             }
+        }
+    }
+
+    /// Learns that this signature of a fact has reached a reader.
+    pub(super) fn handle_arrival(&mut self, fact: &Fact) {
+        self.arrivals.insert((fact.number(), fact.date));
+    }
+
+    fn add_record(&mut self, (run, node): (Run, NodeId), key: u128, fact: FactId) {
+        self.busy.insert(run);
+        let record = self.records.entry((node, key)).or_insert_with(|| Record {
+            fact,
+            is_owed: false,
+            signatures: Vec::new(),
+        });
+        record.fact = fact;
+    }
+
+    fn add_signature(&mut self, record: (NodeId, u128), at: Moment, new: Signature) {
+        // The outbox may write one signature to its slot several times.
+        let is_new = |it: &&mut Record| it.signatures.iter().all(|it| it.first != new.first);
+        if let Some(record) = self.records.get_mut(&record).filter(is_new) {
+            let overlapped = record.signatures.iter().filter(|it| new.overlaps(it));
+            (self.overlaps).extend(overlapped.map(|it| (at, record.fact, it.first)));
+            record.signatures.push(new);
         }
     }
 
@@ -148,5 +219,23 @@ pub(super) fn check(checker: &Checker) -> Vec<Violation> {
         );
         violation(at, *node, None, text)
     });
-    vanished.chain(without_slots).collect()
+    let overlaps = outboxes.overlaps.iter().filter(|(_, id, date)| {
+        let earlier = (checker.facts[*id].fact.number(), *date);
+        outboxes.arrivals.contains(&earlier)
+    });
+    let overlaps = overlaps.map(|(at, id, _)| {
+        let fact = &checker.facts[*id].fact;
+        let (name, described) = (world.name(fact.of.publisher), checker.describe(fact));
+        let text = format!(
+            "at {}, the outbox of {name} signed {described} again before its earlier signature had \
+             expired, for which a reader of 0.1.8 reports a conflict; call `done` only after the \
+             write of a slot",
+            world.time(at.date)
+        );
+        Violation {
+            rule: 8,
+            ..violation(at, fact.of.publisher, Some(fact.clone()), text)
+        }
+    });
+    vanished.chain(without_slots).chain(overlaps).collect()
 }

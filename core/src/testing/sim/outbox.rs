@@ -10,6 +10,7 @@
 //! | `once` | No fact is delivered twice. |
 //! | `order` | The facts of a topic arrive in the order of their storing. |
 //! | `cause` | No reader reports a loss. |
+//! | `twins` | No reader gets two signatures of a fact with overlapping lifetimes, which 0.1.8 calls a conflict. |
 
 mod draw;
 
@@ -18,7 +19,7 @@ use alloc::format;
 use super::findings::Findings;
 use super::trace::describe_notice;
 use super::world::World;
-use super::world::history::{Entry, History};
+use super::world::history::{Entry, History, Stream};
 use super::world::scenario::{Op, OutboxOp, Scenario};
 use super::{Options, Outcomes, Tally};
 use crate::collections::btree::BTreeSet;
@@ -97,6 +98,11 @@ fn check(history: &History, found: &mut Findings) -> u64 {
                 _ => {}
             }
         }
+        if let Some(number) = find_overlap(stream) {
+            found.add("twins", || {
+                format!("reader {reader} got overlapping signatures of #{number}")
+            });
+        }
         let wrong = (owed.difference(&delivered)).chain(delivered.difference(&owed));
         if let Some(number) = wrong.min() {
             found.add("ledger", || {
@@ -105,4 +111,15 @@ fn check(history: &History, found: &mut Findings) -> u64 {
         }
     }
     (owed.len() * history.streams.len()) as u64
+}
+
+/// Returns a fact whose signatures have reached this reader with overlapping lifetimes.
+fn find_overlap(stream: &Stream) -> Option<u32> {
+    let events = stream.runs.iter().flat_map(|run| &run.events);
+    let lifetimes = events.map(|(_, it)| (it.number, it.published_at, it.expires_at));
+    let lifetimes: BTreeSet<_> = lifetimes.collect();
+    let mut pairs = lifetimes.iter().zip(lifetimes.iter().skip(1));
+    pairs.find_map(|((number, _, end), (next, start, _))| {
+        (number == next && start <= end).then_some(*number)
+    })
 }

@@ -1,14 +1,35 @@
 //! Describes an outbox's work for the test bed's checker. Only the feature `testbed` compiles this.
 
 use super::format::{Record, SlotValue, Unreadable};
+use super::window::Window;
 use super::{Outbox, Work};
-use crate::journal::{Entry, Fact, OutboxEvent};
+use crate::journal::{Entry, Fact, OutboxEvent, record};
+use crate::outbox::Commit;
 use crate::wire::SKEW_MS;
-use crate::{NodeId, SequenceId};
+use crate::{Client, NodeId, Now, SequenceId};
 
 pub(super) fn opened(slots: &[Result<SlotValue, Unreadable>]) -> Entry {
     let has_slots = slots.iter().any(|it| !matches!(it, Err(Unreadable::Empty)));
     Entry::Outbox(OutboxEvent::Opened { has_slots })
+}
+
+/// Records the signatures that `commit` is about to take from their facts.
+pub(super) fn record_withdrawals(
+    client: &mut Client,
+    now: Now,
+    commit: &Commit,
+    window: &mut Window,
+) {
+    for (&(queue, index), kept) in &commit.signatures {
+        let Some(entry) = window.row_mut(queue, index) else {
+            continue;
+        };
+        let earlier = entry.fact.iter().flat_map(|it| &it.record.row.signatures);
+        for signature in earlier.filter(|it| !kept.contains(it)) {
+            let event = OutboxEvent::Withdrawn(entry.key, signature.published_at);
+            record!(client, now, Entry::Outbox(event));
+        }
+    }
 }
 
 impl Outbox {

@@ -74,6 +74,8 @@ impl Sending {
                 load_one(window, &load)
             }
             Some(Request::Commit(commit)) => {
+                #[cfg(feature = "testbed")]
+                super::journal::record_withdrawals(client, now, &commit, window);
                 self.apply(commit, now, window, slots);
                 Answer::Done
             }

@@ -28,7 +28,7 @@ pub(super) struct Window {
 
 #[derive(Debug)]
 pub(super) struct Entry {
-    key: u128,
+    pub(super) key: u128,
     state: State,
     /// `None` if this node cannot read the record.
     pub(super) fact: Option<Fact>,
