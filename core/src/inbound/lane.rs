@@ -45,6 +45,8 @@ pub use epochs::is_owed_from_one;
 use gap_clock::GapClock;
 pub(crate) use idle::Coverage;
 pub use idle::{IdleLane, REST_AFTER};
+#[cfg(feature = "alloc")]
+pub(crate) use latest::until_of_date;
 pub use latest::{LatestDecision, LatestFilter};
 use notices::{LaneNotice, NoticeQueue};
 use per_epoch::PerEpoch;
@@ -95,6 +97,8 @@ pub(crate) enum Repeat {
     Conflict,
     /// The caller decides when it polls the fact, which bypasses ordering.
     Undecided,
+    /// Like `Undecided`, but it is a conflict unless the caller finds the payloads equal.
+    Suspect,
 }
 
 /// The queue that holds the next item.
@@ -154,6 +158,7 @@ pub struct Lane<T, S> {
     last_seen: Instant,
     /// The lane stays active until then, because its state does not fit in an [`IdleLane`].
     active_until: Instant,
+    /// When the last of its publications expires. See `latest` for that mode.
     until: WallMs,
     /// The lane may have forgotten its past, so its next epoch begins with `Resynced`.
     resync: bool,
@@ -210,7 +215,9 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         let result = self.judge(&offer, item);
         if !matches!(result, OfferResult::Busy(_)) {
             self.last_seen = self.clock;
-            self.until = self.until.max(offer.until);
+            if self.dated_until(&offer).is_none() {
+                self.until = self.until.max(offer.until);
+            }
         }
         match result {
             OfferResult::Conflict(_) => self.stats.conflicts += 1,
@@ -441,7 +448,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         match self.knowledge.repeat {
             None => self.judge_in(offer.epoch, offer, item),
             Some(Repeat::Copy) => OfferResult::Duplicate(item),
-            Some(Repeat::Undecided) => self.bypass(offer.epoch, offer.seq, item),
+            Some(Repeat::Undecided | Repeat::Suspect) => self.bypass(offer.epoch, offer.seq, item),
             Some(Repeat::Conflict) if self.can_report_conflict(offer.epoch) => {
                 self.record_conflict(offer.epoch, offer.seq);
                 OfferResult::Conflict(item)
@@ -680,6 +687,21 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
                 .index_of(epoch)
                 .is_some_and(|index| self.orders[index].history().is_delivered(seq)),
         }
+    }
+
+    /// Whether a fact with this number, if the lane has taken one, still waits behind a gap.
+    pub(crate) fn is_behind_gap(&self, epoch: u64, seq: u64) -> bool {
+        let index = self.index_of(epoch);
+        self.config.mode == Mode::Ordered
+            && index.is_some_and(|at| !self.orders[at].is_covered(seq))
+    }
+
+    /// Queues a repeat behind all ready items. Returns `false` if the caller must poll first.
+    #[must_use]
+    pub(crate) fn queue_repeat(&mut self, epoch: u64, seq: u64, item: T) -> bool {
+        let result = self.bypass(epoch, seq, item);
+        self.refresh_front();
+        matches!(result, OfferResult::Taken)
     }
 
     /// Counts a conflict that the caller found after `poll`. Returns `false` if there is no room.

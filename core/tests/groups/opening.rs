@@ -551,11 +551,40 @@ fn a_fact_that_was_opened_on_arrival_is_compared_with_its_repeat() {
             member.fact(at(seq), paying(seq, 10, at(seq)), 0);
             assert_eq!(member.words(), [seq.to_string()]);
         }
-        // A publisher signs a fact again only after it has expired.
         let later = at(R + 300_000);
         member.node.time(later);
         member.fact(later, paying(3, value, later), 0);
         member.node.time(at(R + 320_000));
         assert_eq!(member.words(), expected);
+    }
+}
+
+#[test]
+fn a_sealed_repeat_is_judged_after_the_first_fact_has_left_its_gap() {
+    for (value, expected) in [(10, "1 2 3"), (99, "1 2 3 conflict 3..3 1")] {
+        let mut member = Member::new(SealPolicy::Preferred);
+        member.fact(at(1), paying(1, 10, at(1)), 0);
+        member.fact(at(2), paying(3, 10, at(2)), 0);
+        member.fact(at(3), paying(3, value, at(3)), 0);
+        member.fact(at(4), paying(2, 10, at(1)), 0);
+        member.node.time(at(15_000));
+        assert_eq!(member.words().join(" "), expected);
+    }
+}
+
+#[test]
+fn an_overlapping_repeat_that_cannot_be_compared_is_a_conflict() {
+    for (periods, first) in [([PAST, 0], "unopened 1 period_expired"), ([0, PAST], "1")] {
+        let mut member = Member::new(SealPolicy::Preferred);
+        for (time, period) in (1..).zip(periods) {
+            member.fact(at(time), paying(1, 10, at(time)), period);
+        }
+        let (which, answer) = (
+            KeySelector::One(key_id(PAST)),
+            refusal(UnopenedReason::PeriodExpired),
+        );
+        assert_eq!(member.answer(at(3), which, answer), Ok(()));
+        member.node.time(at(15_000));
+        assert_eq!(member.words(), [first, "conflict 1..1 1"]);
     }
 }

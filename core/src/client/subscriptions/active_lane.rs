@@ -9,7 +9,8 @@
 //! next encrypted fact so that the subscription can decrypt it. A fact that could not be decrypted
 //! is replaced by an `Unopened` notice. If a sequence number arrives twice, the wrapper has the two
 //! messages compared: a copy is dropped, and a different message is reported as a `Conflict`. For
-//! an encrypted message, that comparison may have to wait until `poll`.
+//! an encrypted message, that comparison may have to wait until `poll`. A fact is decrypted only
+//! when it leaves the lane, so a repeat waits for as long as the first fact waits behind a gap.
 //!
 //! A full lane refuses a fact as `Busy`, and the caller reports the loss. After each change, the
 //! caller must call `Lanes::store`, which updates the client's totals from the fields here.
@@ -28,18 +29,23 @@ use crate::inbound::lane::{
 };
 use crate::rules::patience::Review;
 
+/// The most repeats that wait in one lane. A further one is judged without the first payload.
+const MAX_WAITING_REPEATS: usize = 2048;
+
 /// A reorder buffer in its full form, with the counts and flags that its subscription keeps for it.
 #[derive(Debug)]
 pub(super) struct ActiveLane {
     pub(super) machine: Lane<Delivery, Vec<Option<OrderSlot<Delivery>>>>,
-    /// The total size of the facts in `machine`, in bytes.
+    /// The repeats that enter `machine` once the first fact with their number is ready.
+    waiting_repeats: Vec<Delivery>,
+    /// The total size of the facts in `machine` and in `waiting_repeats`, in bytes.
     pub(super) bytes: usize,
     /// The value of `bytes` when `Lanes::store` last updated the client's memory budget.
     pub(super) charged: usize,
     /// The result of `ready` at the last `Lanes::store`.
     pub(super) counted_ready: Load,
-    /// The number of facts in `machine` that arrived encrypted, or before the client knew whether
-    /// their topic requires encryption.
+    /// The number of those facts that arrived encrypted, or before the client knew whether their
+    /// topic requires encryption.
     sealed: usize,
     /// Whether the lane is on its subscriber's list of lanes that wait for room in the queue.
     pub(super) blocked: bool,
@@ -67,6 +73,7 @@ impl ActiveLane {
         }
         Box::new(Self {
             machine: Lane::growing(config),
+            waiting_repeats: Vec::new(),
             bytes: 0,
             charged: 0,
             counted_ready: Load::default(),
@@ -139,7 +146,15 @@ impl ActiveLane {
     ) -> OfferResult<Delivery> {
         let mut item = fact.delivery.clone();
         item.repeat = repeat;
-        let result = self.machine.offer_with(now, fact.offer, knowledge, item);
+        let must_wait = matches!(repeat, Some(Repeat::Undecided | Repeat::Suspect))
+            && self.machine.is_behind_gap(fact.offer.epoch, fact.offer.seq)
+            && self.waiting_repeats.len() < MAX_WAITING_REPEATS;
+        let result = if must_wait {
+            self.waiting_repeats.push(item);
+            OfferResult::Taken
+        } else {
+            self.machine.offer_with(now, fact.offer, knowledge, item)
+        };
         if matches!(result, OfferResult::Taken) {
             self.bytes += fact.delivery.weight();
             self.sealed += usize::from(fact.delivery.needs_group());
@@ -220,7 +235,24 @@ impl ActiveLane {
             self.bytes -= item.weight();
             self.sealed -= usize::from(item.needs_group());
         }
+        if !self.waiting_repeats.is_empty() {
+            self.release_repeats();
+        }
         Some(next)
+    }
+
+    /// Queues each waiting repeat whose first fact is ready or has left, as far as there is room.
+    #[cold]
+    fn release_repeats(&mut self) {
+        let (machine, mut has_room) = (&mut self.machine, true);
+        self.waiting_repeats.retain(|repeat| {
+            let (epoch, seq) = (repeat.epoch().unwrap_or(0), repeat.seq());
+            if !has_room || machine.is_behind_gap(epoch, seq) {
+                return true;
+            }
+            has_room = machine.queue_repeat(epoch, seq, repeat.clone());
+            !has_room
+        });
     }
 
     /// Takes the next item for the application. Also returns `None` if it has discarded that item:
@@ -267,7 +299,7 @@ impl ActiveLane {
             return None;
         };
         if !item.is_conflicting() {
-            repeats.differs(key, &item).then_some(())?;
+            repeats.is_conflict(key, &item).then_some(())?;
             if !self.machine.add_conflict(now, epoch, seq) {
                 return Some(LaneItem::Conflict {
                     epoch,
@@ -292,7 +324,7 @@ impl ActiveLane {
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.machine.memory() + size_of::<Self>()
+        self.machine.memory() + size_of_val(&*self.waiting_repeats) + size_of::<Self>()
     }
 }
 

@@ -33,7 +33,9 @@ use crate::api::request::Subscribe;
 use crate::base::time::{Duration, Instant, Now};
 use crate::collections::btree::BTreeSet;
 use crate::inbound::epoch_guess::EpochGuess;
-use crate::inbound::lane::{Busy, CompactLane, LaneConfig, Mode, Offer, Past, RestingEpoch};
+use crate::inbound::lane::{
+    Busy, CompactLane, LaneConfig, Mode, Offer, Past, RestingEpoch, until_of_date,
+};
 use crate::wire::MAX_UNREPORTED;
 use crate::{NodeId, SubscriptionId};
 
@@ -303,9 +305,13 @@ impl Lanes {
         fact: &Fact,
         prepare: impl FnOnce() -> Option<T>,
     ) -> Option<T> {
+        let (mut offer, date) = (fact.offer, fact.delivery.published_at());
+        if self.is_latest_only() {
+            offer.until = until_of_date(date);
+        }
         if let Some((_, LaneState::Compact(lane))) = self.live.get_mut(id)
-            && lane.until() >= fact.delivery.published_at()
-            && let Some(next) = lane.after_next(now.mono, &fact.offer)
+            && lane.until() >= date
+            && let Some(next) = lane.after_next(now.mono, &offer)
         {
             let prepared = prepare()?;
             *lane = next;

@@ -3,19 +3,30 @@
 //! Newer means a higher number in the current epoch, or a greater epoch. Nothing waits and no gap
 //! is reported. An older fact is only counted as superseded.
 //!
+//! Two runs of one key can overlap, as when somebody publishes by hand with a service's key. A
+//! lower epoch therefore *takes over* with a fact that is dated after the newest one, as it does at
+//! a station (WIRE.md section 9.11). If the caller gives dates, the lane's `until` stands for that
+//! of its newest fact, so that the compact and resting forms of a lane keep it too.
+//!
 //! An epoch comes from the publisher's clock, so a publisher that restarts with its clock set back
-//! would be ignored from then on. A lower epoch therefore *takes over* once it has sent
+//! would be ignored from then on. A lower epoch therefore also takes over once it has sent
 //! `TAKEOVER_FACTS` live facts and the current one has been silent for `TAKEOVER_SILENCE`. The lane
 //! reports each change of epoch as `Restarted`. The filter remembers the last numbers of three
 //! epochs, and never goes back within those.
 
-use super::{Lane, LaneNotice, NOTICES_PER_CALL, Offer, OfferResult, OrderSlot};
-use crate::base::time::{Duration, Instant};
+use super::{Lane, LaneNotice, Mode, NOTICES_PER_CALL, Offer, OfferResult, OrderSlot};
+use crate::base::time::{Duration, Instant, WallMs};
+use crate::wire::{DEFAULT_TTL_MS, SKEW_MS};
 
 /// The number of facts that a lower epoch needs to take over.
 const TAKEOVER_FACTS: u8 = 3;
 /// How long the greater epoch must have been silent by then.
 const TAKEOVER_SILENCE: Duration = Duration::from_secs(10);
+
+/// The `until` of a lane whose newest fact has this date, whatever its time to live.
+pub(crate) fn until_of_date(date: WallMs) -> WallMs {
+    date.saturating_add(u64::from(DEFAULT_TTL_MS) + SKEW_MS)
+}
 
 /// The result of [`LatestFilter::judge`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,16 +121,18 @@ impl LatestFilter {
     /// Classifies and records a fact. A replayed fact never helps a lower epoch to take over.
     pub fn judge(&mut self, now: Instant, epoch: u64, seq: u64, replayed: bool) -> LatestDecision {
         let greater = self.current.is_none_or(|current| epoch > current.0);
-        self.judge_ranked(now, (epoch, seq), replayed, greater)
+        self.judge_ranked(now, (epoch, seq), replayed, greater, false)
     }
 
-    /// Like `judge`. `greater` says whether the fact's epoch ranks above the current one.
+    /// Like `judge`. `greater` says whether the fact's epoch ranks above the current one, and
+    /// `is_later` whether the fact is known to be dated after the newest one.
     fn judge_ranked(
         &mut self,
         now: Instant,
         (epoch, seq): (u64, u64),
         replayed: bool,
         greater: bool,
+        is_later: bool,
     ) -> LatestDecision {
         let Some((current, newest)) = self.current else {
             self.deliver(epoch, seq);
@@ -142,7 +155,7 @@ impl LatestFilter {
             }
             return self.not_newer(seq == previous);
         }
-        if greater || self.count_candidate(now, epoch, seq, replayed) {
+        if greater || is_later || self.count_candidate(now, epoch, seq, replayed) {
             if self.previous.is_some_and(|previous| previous.0 != epoch) {
                 self.replaced = self.previous;
                 self.imported[2] = self.imported[1];
@@ -241,12 +254,14 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         }
         let current = self.latest.current.map(|at| self.restart.rank(at.0));
         let greater = Some(self.restart.rank(epoch)) > current;
-        let decision =
-            self.latest
-                .judge_ranked(self.clock, (epoch, offer.seq), offer.replayed, greater);
+        let until = self.dated_until(offer);
+        let is_later = until.is_some_and(|until| until > self.until);
+        let (now, number) = (self.clock, (epoch, offer.seq));
+        let decision = (self.latest).judge_ranked(now, number, offer.replayed, greater, is_later);
         let result = match decision {
             LatestDecision::Newer { restarted } => {
                 self.guess.commit(epoch);
+                self.until = until.unwrap_or(self.until);
                 if let Some(greater) = restarted {
                     self.stats.restarts += 1;
                     self.notify(LaneNotice::Restarted { epoch, greater });
@@ -266,6 +281,14 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             self.check_duplicate_publisher(epoch, offer.seq);
         }
         result
+    }
+
+    /// What `until` becomes if this fact is the newest. `None` if the fact's expiry counts instead:
+    /// in another mode, or if it has no date or no epoch.
+    #[inline]
+    pub(super) fn dated_until(&self, offer: &Offer) -> Option<WallMs> {
+        let is_dated = self.config.mode == Mode::LatestOnly && offer.epoch != 0;
+        (self.knowledge.published_at.filter(|_| is_dated)).map(until_of_date)
     }
 
     pub(super) fn latest_has_room(&self, epoch: u64) -> bool {

@@ -245,6 +245,7 @@ impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
         self.begin_waking(now, epoch, next.map_or(0, |(next, _)| next));
         self.until = next.map_or(leading.until, |(_, next)| next.until.max(leading.until));
         if self.config.mode == Mode::LatestOnly {
+            self.until = leading.until;
             let previous = next.map(|(epoch, next)| (epoch, next.edge));
             self.latest = LatestFilter::after(epoch, leading.edge, previous, self.clock);
             let is_imported = |known: &RestingEpoch| known.delivered_before == known.edge;

@@ -170,3 +170,17 @@ fn a_twin_is_a_copy_in_a_replay_and_in_joined_exports() {
         });
     }
 }
+
+#[test]
+fn latest_only_follows_a_service_again_after_somebody_has_published_with_its_key() {
+    let site = Site::new();
+    site.keygen("service.key");
+    let reader = site.sub("--mode latest_only");
+    let service = site.publish("--key service.key", "one\n");
+    let reader = reader.awaits("one\n");
+    site.publish("--key service.key -m by-hand", "").exits(0);
+    let reader = reader.awaits("by-hand\n");
+    service.feed("two\nthree\n").exits(0);
+    let reader = reader.awaits("three\n").stops("-TERM", 0);
+    assert_eq!(reader.out(), "one\nby-hand\ntwo\nthree\n");
+}

@@ -154,3 +154,24 @@ fn twins_are_copies_on_a_backbone() {
     let [(_a, first), (_b, second)] = [(); 2].map(|()| station(&site, &flags));
     at_two_stations(&site, [&first, &second]);
 }
+
+#[test]
+fn a_resuming_reader_gets_a_fact_once_that_was_signed_again_after_no_subscriber() {
+    let site = Site::new();
+    let flags = "--resume positions --json --signed";
+    let reader = site.sub(flags);
+    site.publish("-m first", "").exits(0);
+    reader.awaits("first").stops("-TERM", 0);
+
+    site.keygen("pump.key");
+    let publisher = site.publish("-m again --key pump.key --outbox outbox --wait 1m", "");
+    let publisher = publisher.awaits("no_subscriber");
+    let reader = site.sub(flags);
+    publisher.exits(0);
+    site.publish("-m last", "").exits(0);
+    let export = reader.awaits("\"last\"").stops("-TERM", 0).out();
+    assert_eq!(export.matches("\"again\"").count(), 1, "{export}");
+    assert!(!export.contains("conflict"), "{export}");
+    site.write("export", export);
+    site.start("verify export").exits(0);
+}
