@@ -138,6 +138,8 @@ pub(crate) struct Settled {
     pub(crate) outcome: Outcome,
     /// Whether a station may have admitted it without saying so.
     pub(crate) may_have_arrived: bool,
+    /// Whether every configured station has answered `no_subscriber`.
+    pub(crate) is_unwanted_everywhere: bool,
 }
 
 /// The capacity of an established link to take publications.

@@ -26,6 +26,7 @@ mod rules;
 mod script;
 mod serving;
 mod sleeping;
+mod twins;
 mod valve;
 mod waiting;
 

@@ -41,6 +41,9 @@ struct Attempt {
     refusal: Option<PublishRefusal>,
     /// Whether the link has got the publication again after a transient refusal.
     has_returned: bool,
+    /// Whether its answer was `no_subscriber`, and it has not ended since. One station therefore
+    /// counts at most once.
+    has_no_subscriber: bool,
 }
 
 /// What a resending client keeps for a publication.
@@ -140,6 +143,7 @@ impl Unsettled {
             owes_answer: true,
             refusal: None,
             has_returned: false,
+            has_no_subscriber: false,
         };
         if let Err(attempt) = self.first_attempts.push(attempt) {
             self.more_attempts.push(attempt);
@@ -189,7 +193,7 @@ impl Unsettled {
     /// Records that a link has ended, so that its station no longer waits for the publication.
     pub(super) fn waive_return(&mut self, link: LinkId) {
         if let Some(attempt) = self.attempt(link) {
-            attempt.has_returned = true;
+            (attempt.has_returned, attempt.has_no_subscriber) = (true, false);
         }
     }
 
@@ -221,6 +225,7 @@ impl Unsettled {
         };
         if let Some(attempt) = self.attempt(link) {
             (attempt.owes_answer, attempt.refusal) = (false, transient);
+            attempt.has_no_subscriber = outcome == Outcome::NoSubscriber;
         }
         if transient.is_none() {
             self.decide(outcome);
@@ -297,11 +302,14 @@ impl Unsettled {
         }
     }
 
-    pub(super) fn for_outbox(&self, row: (u32, u64)) -> Settled {
+    /// `stations` is the number of configured stations.
+    pub(super) fn for_outbox(&self, row: (u32, u64), stations: usize) -> Settled {
+        let unwanted = self.attempts().filter(|it| it.has_no_subscriber).count();
         Settled {
             row,
             outcome: self.best_answer(),
             may_have_arrived: self.is_unanswered() || self.may_be_logged,
+            is_unwanted_everywhere: unwanted >= stations.max(1),
         }
     }
 
