@@ -7,7 +7,6 @@ use alloc::vec::Vec;
 
 use super::Moment;
 use super::facts::Number;
-use super::readers::Reader;
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::journal::Fact;
 use crate::{NodeId, Notice, WallMs};
@@ -52,9 +51,9 @@ pub(super) struct Counts<'a> {
 }
 
 impl<'a> Counts<'a> {
-    pub(super) fn new(lineage: &[&'a Reader]) -> Self {
+    pub(super) fn new(all: impl Iterator<Item = &'a Drops>) -> Self {
         let mut counts = Self::default();
-        for drops in lineage.iter().map(|reader| &reader.drops) {
+        for drops in all {
             for (number, at) in &drops.verified {
                 counts.verified.entry(number).or_insert(*at);
             }

@@ -69,7 +69,7 @@ impl<'a> Account<'a> {
             is_served: reader.runs(checker) && !is_refused,
             arrived: BTreeSet::new(),
             notices: Vec::new(),
-            counts: Counts::new(&lineage),
+            counts: checker.readers.counts(reader),
             lineage,
         };
         // "Facts that arrive twice": after a crash, the facts since the saved position repeat.
@@ -152,15 +152,28 @@ impl<'a> Account<'a> {
             let ahead = world.errors_between(&node, published.date, due).ahead;
             fact.has_outlived_ttl(due.saturating_add(ahead))
         };
-        let is_replaced =
-            || self.request.mode == Mode::LatestOnly && self.checker.facts.onwards(fact).len() > 1;
         World::may_want(self.request, fact)
             && fact.is_numbered()
             && self.is_after_start(published, known)
             && world.must_admit(self.request, fact, due)
             && !has_expired()
             && !world.may_have_undone(known, due)
-            && !is_replaced()
+            && !(self.request.mode == Mode::LatestOnly && self.is_replaced(known))
+    }
+
+    /// Whether a newer fact may replace this one in the mode `latest_only`.
+    ///
+    /// A fact of a greater epoch does not if it is dated earlier, unless the reader's position
+    /// covers it. A position has no dates.
+    fn is_replaced(&self, known: &Known) -> bool {
+        let (old, checker) = (&known.fact, self.checker);
+        let is_undated = |id| checker.readers.covered_facts(self.reader).contains(id);
+        checker.facts.onwards(old).iter().any(|new| {
+            new.id != known.id
+                && (new.fact.of.epoch == old.of.epoch
+                    || old.date <= new.fact.date
+                    || is_undated(&new.id))
+        })
     }
 
     /// Whether a fact was published after the subscription began, or belongs to its history.

@@ -33,7 +33,7 @@ pub(super) fn check(checker: &Checker) -> Vec<Violation> {
             request,
             node: reader.node(checker),
             arrived: BTreeSet::new(),
-            counts: Counts::new(&checker.readers.lineage(reader)),
+            counts: checker.readers.counts(reader),
         };
         (reader.notices()).for_each(|(_, notice)| causes.counts.learn(notice));
         for (at, item) in &reader.consumed {

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::counts::Drops;
+use super::counts::{Counts, Drops};
 use super::facts::{FactId, Item};
 use super::samples::Samples;
 use super::{Checker, Moment, RunRecord, Violation};
@@ -282,6 +282,11 @@ impl Readers {
     pub(super) fn lineage<'a>(&'a self, reader: &'a Reader) -> Vec<&'a Reader> {
         let ancestors = self.ancestors(reader).into_iter();
         ancestors.map(|(it, _)| it).chain([reader]).collect()
+    }
+
+    /// The drops of `reader` and of those that it resumes.
+    pub(super) fn counts<'a>(&'a self, reader: &'a Reader) -> Counts<'a> {
+        Counts::new(self.lineage(reader).into_iter().map(|it| &it.drops))
     }
 
     pub(super) fn open_ids(&self, run: Run) -> Vec<SubscriptionId> {

@@ -96,7 +96,7 @@ impl<'a> Walk<'a> {
             sequences: BTreeMap::new(),
             unnamed: counts.fold(pending, u64::saturating_add),
             used: 0,
-            counts: Counts::new(&checker.readers.lineage(reader)),
+            counts: checker.readers.counts(reader),
             used_drops: 0,
             may_forget: may_forget(checker, reader),
             is_inherited: true,

@@ -21,6 +21,9 @@ use crate::collections::btree::BTreeMap;
 use crate::journal::Fact;
 use crate::{NodeId, Notice, Sources, Subscribe, WallMs};
 
+/// Without a fault, every station of a mesh has a write this long after one has accepted it.
+const SPREAD_MS: u64 = 1_000;
+
 /// Checks each change that an application has taken, and the values of each calm period.
 pub(super) fn check_changes(checker: &Checker) -> Vec<Violation> {
     let mut found = Vec::new();
@@ -35,7 +38,8 @@ pub(super) fn check_changes(checker: &Checker) -> Vec<Violation> {
         for (at, change) in &view.changes {
             (judge.date, judge.clock) = (at.date, at.clock);
             match change {
-                Taken::Set(id) => {
+                Taken::Set(id, losses) => {
+                    judge.losses = losses;
                     let known = &checker.facts[*id];
                     found.extend(judge.check_origin(&known.fact));
                     let reader = (view.run, &view.request);
@@ -44,7 +48,9 @@ pub(super) fn check_changes(checker: &Checker) -> Vec<Violation> {
                     {
                         found.push(judge.violation(10, at.date, Some(&known.fact), &text));
                     }
-                    shown.insert(&known.fact.of.topic, known);
+                    if let Some(before) = shown.insert(&known.fact.of.topic, known) {
+                        found.extend(judge.check_step_back(before, known));
+                    }
                 }
                 Taken::Removed(topic, losses) => {
                     judge.losses = losses;
@@ -215,6 +221,26 @@ impl<'a> Judge<'a> {
         (!is_explained).then(|| self.violation(7, self.date, shown.map(|it| &it.fact), &text))
     }
 
+    /// "Current values": a view reports a loss if a value goes back.
+    fn check_step_back(&self, before: &Known, value: &Known) -> Option<Violation> {
+        let world = &self.checker.world;
+        let (published, accepted) = value.published.zip(value.accepted)?;
+        // Every station had `value` first, and orders the two in that way by their dates too.
+        let spread = accepted.date.saturating_add(SPREAD_MS);
+        let is_older = spread <= before.published?.date
+            && value.fact.date < before.fact.date
+            && !world.had_fault(published.date, spread);
+        let is_explained = self.has_reported_limit()
+            || self.has_reported_gap(before)
+            || world.may_have_undone(before, self.date)
+            || !world.is_everywhere(before, self.date);
+        (is_older && !is_explained).then(|| {
+            let [old, new] = [value, before].map(|it| self.checker.describe(&it.fact));
+            let text = format!("has gone back from {new} to {old} without a gap");
+            self.violation(7, self.date, Some(&before.fact), &text)
+        })
+    }
+
     /// Rule 8, as far as keys are concerned.
     fn check_loss(&self, notice: &Notice) -> Option<Violation> {
         let Notice::Unopened { reason, .. } = notice else {
@@ -244,15 +270,19 @@ impl<'a> Judge<'a> {
     fn has_reported_move(&self, topic: &str, shown: Option<&Known>) -> bool {
         let world = &self.checker.world;
         let is_covered = |write: &Known| {
-            let covers =
-                |it: &Notice| matches!(it, Notice::Gap { from, .. } if *from <= write.fact.date);
-            self.losses.iter().any(covers) && world.had_outage_on_way(write, self.date)
+            self.has_reported_gap(write) && world.had_outage_on_way(write, self.date)
         };
         world.is_mesh()
             && match shown {
                 Some(shown) => is_covered(shown),
                 None => self.writes(topic).iter().any(|it| is_covered(it)),
             }
+    }
+
+    fn has_reported_gap(&self, write: &Known) -> bool {
+        let covers =
+            |it: &Notice| matches!(it, Notice::Gap { from, .. } if *from <= write.fact.date);
+        self.losses.iter().any(covers)
     }
 
     /// "Current values": after a loss at a limit, a topic can have an older value or none until the

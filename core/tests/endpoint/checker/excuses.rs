@@ -8,8 +8,8 @@ use tidings::internal::checker::{Checker, Entry, Fact, Fault, Journal, Run, Seen
 use tidings::testbed::{Host, Testbed};
 use tidings::wire::{DEFAULT_MAX_FRAME, Position, Positions, StationPosition};
 use tidings::{
-    ClientLimits, Duration, Instant, NodeId, Notice, Now, RealmId, RunId, SequenceId, Sources,
-    StationLimits, Subscribe, SubscriptionId, WallMs,
+    ClientLimits, Duration, Instant, Mode, NodeId, Notice, Now, RealmId, RunId, SequenceId,
+    Sources, StationLimits, Subscribe, SubscriptionId, WallMs,
 };
 
 const START_MS: u64 = 1_800_000_000_000;
@@ -249,6 +249,24 @@ fn a_fact_beyond_the_stored_position_is_owed_again_after_a_crash() {
         record.rules()
     };
     assert_eq!((rules(true), rules(false)), (vec![], vec![6]));
+}
+
+#[test]
+fn latest_only_owes_a_fact_of_a_lower_epoch_that_is_dated_last() {
+    let rules = |is_dated_last| {
+        let request = subscription().reading().mode(Mode::LatestOnly);
+        let mut record = Record::new(1, true, request);
+        let [first] = record.publish(PUMP);
+        let (mut by_hand, mut second) = (first.clone(), first.clone());
+        (by_hand.of.epoch, by_hand.date) = (first.of.epoch + 1, record.date);
+        record.checker.publish(record.date, by_hand.clone(), true);
+        record.wait(u64::from(is_dated_last));
+        (second.seq, second.date) = (2, record.date);
+        record.checker.publish(record.date, second, true);
+        record.get(&[&first, &by_hand]);
+        record.rules()
+    };
+    assert_eq!((rules(false), rules(true)), (vec![], vec![6]));
 }
 
 #[test]

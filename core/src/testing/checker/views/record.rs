@@ -42,7 +42,8 @@ pub(in crate::testing::checker) struct View {
 /// A change that the application has taken.
 #[derive(Debug)]
 pub(super) enum Taken {
-    Set(FactId),
+    /// A value, and the losses that can explain it.
+    Set(FactId, Vec<Notice>),
     /// A topic, and the losses that can explain its removal.
     Removed(String, Vec<Notice>),
     Loss(Box<Notice>),
@@ -113,7 +114,7 @@ impl View {
             Change::Set(fact) => {
                 let id = facts.add(Fact::of(&fact));
                 self.shown.insert(fact.topic().into(), id);
-                Taken::Set(id)
+                Taken::Set(id, self.reports.of_change(fact.topic()))
             }
             Change::Removed(topic) => {
                 self.shown.remove(&topic);
