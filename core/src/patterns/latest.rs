@@ -18,9 +18,10 @@
 //! # Ok(()) }
 //! ```
 
-mod delay;
+mod moves;
 mod past;
 mod refusals;
+mod stall;
 mod values;
 mod view;
 mod writers;

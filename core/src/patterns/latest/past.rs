@@ -7,6 +7,7 @@
 
 use alloc::vec::Vec;
 
+use crate::wire::SKEW_MS;
 use crate::{Delivery, NodeId, WallMs};
 
 /// The most sequences that one topic remembers.
@@ -26,6 +27,8 @@ struct Shown {
     epoch: u64,
     seq: u64,
     published_at: WallMs,
+    /// A station had stored it by this time, on the view's clock.
+    stored_by: WallMs,
     standing: Standing,
 }
 
@@ -63,18 +66,35 @@ impl Past {
         }
     }
 
+    /// If this fact may be older than the newest one, returns by when that one was stored.
+    pub(super) fn may_go_back(&self, fact: &Delivery) -> Option<WallMs> {
+        let (newest, date) = (self.0.last()?, fact.published_at());
+        let follows = match fact.epoch() {
+            _ if newest.publisher != fact.publisher() => {
+                date > newest.published_at.saturating_add(SKEW_MS)
+            }
+            Some(epoch) if epoch == newest.epoch => fact.seq() >= newest.seq,
+            _ => date >= newest.published_at,
+        };
+        (!follows).then_some(newest.stored_by)
+    }
+
     /// Records the topic's newest fact. Returns whether the topic has gone back to it.
-    pub(super) fn record(&mut self, fact: &Delivery) -> bool {
+    pub(super) fn record(&mut self, now: WallMs, fact: &Delivery) -> bool {
         let has_gone_back = self.is_outdated(fact);
-        let new = Shown {
+        let mut new = Shown {
             publisher: fact.publisher(),
             epoch: fact.epoch().unwrap_or(0),
             seq: fact.seq(),
             published_at: fact.published_at(),
+            stored_by: now,
             standing: Standing::Unseen,
         };
         // After a step back, the lost facts may follow again.
         let is_other = |it: &Shown| it.epoch != new.epoch || it.publisher != new.publisher;
+        if let Some(same) = (self.0.last()).filter(|it| !is_other(it) && it.seq == new.seq) {
+            new.stored_by = same.stored_by;
+        }
         self.0.retain(|shown| !has_gone_back && is_other(shown));
         if self.0.len() == MAX_SEQUENCES {
             self.0.remove(0);

@@ -173,6 +173,11 @@ impl Values {
         Some(self.entries.get(topic)?.offset)
     }
 
+    /// If a last value may be older than what its topic has, returns by when that was stored.
+    pub(super) fn may_go_back(&self, fact: &Delivery) -> Option<WallMs> {
+        self.entries.get(fact.topic())?.past.may_go_back(fact)
+    }
+
     /// Forgets what it knows of the log, because the next offsets may be those of another one.
     pub(super) fn begin_load(&mut self, now: WallMs) {
         self.since = now;
@@ -249,7 +254,7 @@ impl Values {
             entry.date = date;
         }
         entry.is_copied = !is_last && fact.via() == Via::Mesh;
-        if entry.past.record(fact) {
+        if entry.past.record(now, fact) {
             self.totals.add_loss(fact);
         }
         let is_value = fact.unopened().is_none() && fact.payload() != NULL;

@@ -12,9 +12,9 @@
 //! back to an older state reports a gap. A value that a load drops by its date is not absent, so
 //! the old one stays, and a jump of the wall clock starts another load.
 //!
-//! After a move to another station, a value may be absent only because that station has yet to copy
-//! it from a peer. The load then waits for `COPY_PATIENCE`. If the copy may still be to come after
-//! that, the view reports a gap with the removal.
+//! After a move to another station, a value may be absent or older only because that station has
+//! yet to copy it from a peer. The load then waits for `COPY_PATIENCE`. If the copy may still be to
+//! come after that, the view reports a gap with the change.
 //!
 //! A refused fact leaves its topic's value as it is, and `Refusals` says when to read that topic
 //! again. The exception is a load that refuses the value's own publisher, whose key may be stolen.
@@ -25,8 +25,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 
-use super::delay::Delay;
+use super::moves::HeldValues;
 use super::refusals::{Admitted, Refusals, Refused};
+use super::stall::Stall;
 use super::values::Values;
 use super::{Change, Obstacle, Status, ViewId};
 use crate::api::delivery::ViewPart;
@@ -91,6 +92,8 @@ pub(crate) struct Reading {
     pub(crate) waiting: usize,
     /// Whether the station may lack facts that one of its peers has.
     pub(crate) has_outstanding_peer: bool,
+    /// The station has proved that it has what its peers had stored before this time.
+    pub(crate) complete_until: WallMs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,6 +124,7 @@ pub struct View {
     is_accepted: bool,
     /// Whether the view has changed its station since a load last ended.
     has_moved: bool,
+    held: HeldValues,
     feed: Option<SubscriptionId>,
     question: Option<SubscriptionId>,
     phase: Phase,
@@ -134,7 +138,7 @@ pub struct View {
     /// The links that have refused the feed since the last pause, and the latest reason.
     refusing: Vec<LinkId>,
     refusal: Option<SubscribeRefusal>,
-    delay: Delay,
+    stall: Stall,
     /// Whether a value since the last load could not be decrypted, and the group of one that
     /// another token may open.
     has_unopened: bool,
@@ -189,6 +193,7 @@ impl View {
             reached: None,
             is_accepted: false,
             has_moved: false,
+            held: HeldValues::new(limits.held_bytes),
             feed: None,
             question: None,
             phase: Phase::Loading,
@@ -199,7 +204,7 @@ impl View {
             silent_at: Instant::ORIGIN,
             refusing: Vec::new(),
             refusal: None,
-            delay: Delay::default(),
+            stall: Stall::default(),
             has_unopened: false,
             locked_group: None,
             status: Status::Loading,
@@ -239,9 +244,9 @@ impl View {
         });
         self.update_status(now, client, !links.is_empty());
         let review = match self.status {
-            Status::Live => soonest(Some(self.silent_at), self.delay.poll_timeout()),
+            Status::Live => soonest(Some(self.silent_at), self.stall.poll_timeout()),
             // A delay can end without an item, if the lookup refuses the publisher.
-            _ => (self.delay.holds_up(now.mono)).then(|| now.mono.saturating_add(FIRST_PAUSE)),
+            _ => (self.stall.holds_up(now.mono)).then(|| now.mono.saturating_add(FIRST_PAUSE)),
         };
         let deadlines = [self.reload_at, copies_at, ask_at, expiry, review];
         deadlines.into_iter().fold(None, soonest)
@@ -294,8 +299,8 @@ impl View {
             *offset = fact.place.max(*offset);
         }
         let follows_refused = self.refusals.handle_admitted(fact.topic(), fact.place);
-        if let Err(reason) = self.values.apply(now.wall, fact, follows_refused) {
-            self.handle_full(now, reason);
+        if !self.hold_back(now, fact) {
+            self.apply(now, fact, follows_refused);
         }
         if let Some((reason, seal_key_id)) = fact.unopened()
             && !fact.has_outlived_ttl(now.wall)
@@ -321,6 +326,35 @@ impl View {
         }
     }
 
+    /// Holds a last value of a new station back, if it may be an older one. Returns whether it did.
+    fn hold_back(&mut self, now: Now, fact: &Delivery) -> bool {
+        let is_loaded = self.has_moved && fact.view_part == Some(ViewPart::LastValue);
+        let Some(stored_by) = is_loaded.then(|| self.values.may_go_back(fact)).flatten() else {
+            return false;
+        };
+        let is_held = self.held.insert(fact, stored_by);
+        if !is_held {
+            self.handle_full(now, DropReason::BytesFull);
+        }
+        is_held
+    }
+
+    /// Applies the held values that a newer fact has overtaken, or whose station has its copies.
+    fn release(&mut self, now: Now, feed: &Reading) {
+        let due = self.held.take_if(|value, stored_by| {
+            !feed.has_outstanding_peer
+                || stored_by < feed.complete_until
+                || self.values.offset_of(value.topic()) > Some(value.place)
+        });
+        due.iter().for_each(|value| self.apply(now, value, false));
+    }
+
+    fn apply(&mut self, now: Now, fact: &Delivery, follows_refused: bool) {
+        if let Err(reason) = self.values.apply(now.wall, fact, follows_refused) {
+            self.handle_full(now, reason);
+        }
+    }
+
     fn handle_full(&mut self, now: Now, reason: DropReason) {
         self.report_drop(now, reason);
         self.retry_later(now);
@@ -336,7 +370,7 @@ impl View {
         let is_feed = self.feed == Some(from);
         match *notice {
             Notice::CaughtUp => self.handle_caught_up(now, client, from),
-            Notice::Delayed { reason, .. } => self.delay.reason = Some(reason),
+            Notice::Delayed { reason, .. } => self.stall.reason = Some(reason),
             Notice::SubscriptionRefused { reason, .. } if is_feed => {
                 self.refusing.extend(self.request.view_link);
                 self.refusal = Some(reason).filter(|it| *it != SubscribeRefusal::Draining);
@@ -372,10 +406,12 @@ impl View {
     }
 
     fn handle_caught_up(&mut self, now: Now, client: &mut impl Surroundings, from: SubscriptionId) {
-        if let Some(offset) = client.reading(from).start
+        let reading = client.reading(from);
+        if let Some(offset) = reading.start
             && self.phase != Phase::Behind
         {
-            if self.has_moved && self.has_absent_value(offset) {
+            self.release(now, &reading);
+            if self.has_moved && self.may_lack_copies(offset) {
                 self.phase = Phase::AwaitingCopies(now.mono.saturating_add(COPY_PATIENCE));
             } else {
                 self.conclude(now, offset);
@@ -389,9 +425,10 @@ impl View {
         }
     }
 
-    /// Whether the load has brought no fact at all for a topic that has a value.
-    fn has_absent_value(&self, offset: u64) -> bool {
-        (self.values.unanswered(offset)).any(|topic| self.refusals.get(topic).is_none())
+    /// Whether the load holds a value back, or has brought no fact at all for a topic that has one.
+    fn may_lack_copies(&self, offset: u64) -> bool {
+        !self.held.is_empty()
+            || (self.values.unanswered(offset)).any(|topic| self.refusals.get(topic).is_none())
     }
 
     /// Ends a load that has waited for copies, or returns when to do so.
@@ -401,7 +438,8 @@ impl View {
         };
         let feed = client.reading(self.feed?);
         let offset = feed.start?;
-        if self.has_absent_value(offset) {
+        self.release(now, &feed);
+        if self.may_lack_copies(offset) {
             if now.mono < until {
                 return Some(until);
             }
@@ -415,6 +453,9 @@ impl View {
 
     /// Ends a load or a question that the station has accepted at `offset`.
     fn conclude(&mut self, now: Now, offset: u64) {
+        for value in self.held.take_if(|_, _| true) {
+            self.apply(now, &value, false);
+        }
         self.remove_unanswered(now, offset);
         self.values.set_log_shorter(false);
         (self.phase, self.has_moved) = (Phase::Following, false);
@@ -548,6 +589,7 @@ impl View {
             (self.phase, self.reload_at) = (Phase::Loading, None);
             (self.has_unopened, self.is_accepted) = (false, false);
             self.refusals = Refusals::default();
+            self.held.clear();
             self.values.begin_load(now.wall);
             self.request.view_link = Some(link);
             self.feed = Some(client.start(self.request.clone()));
@@ -600,16 +642,16 @@ impl View {
             self.refusal = None;
         }
         let waiting = self.subscriptions().map(|id| client.reading(id).waiting);
-        self.delay.update(now.mono, waiting.sum());
+        self.stall.update(now.mono, waiting.sum());
         let keys = self.locked_group.filter(|_| has_link);
         let keys = keys.and_then(|group| Some(Obstacle::Keys(group, client.key_refusal(group)?)));
         let refusal = self.refusal.map(Obstacle::Station).or(keys);
-        self.obstacle = refusal.or_else(|| self.delay.reason.map(Obstacle::Delayed));
+        self.obstacle = refusal.or_else(|| self.stall.reason.map(Obstacle::Delayed));
         let status = match self.phase {
             _ if refusal.is_some() => Status::Refused,
             _ if self.feed.is_none() => Status::Offline,
             Phase::Following if self.silent_at <= now.mono => Status::Offline,
-            Phase::Following if !self.delay.holds_up(now.mono) => Status::Live,
+            Phase::Following if !self.stall.holds_up(now.mono) => Status::Live,
             _ => Status::Loading,
         };
         if mem::replace(&mut self.status, status) != status {
@@ -665,6 +707,6 @@ impl View {
     }
 
     pub(crate) fn memory(&self) -> usize {
-        size_of::<Self>() + self.values.memory() + self.refusals.memory()
+        size_of::<Self>() + self.values.memory() + self.held.memory() + self.refusals.memory()
     }
 }

@@ -9,7 +9,7 @@ use crate::{Duration, Instant};
 const LONGEST_WAIT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
-pub(super) struct Delay {
+pub(super) struct Stall {
     /// Why the last request has failed.
     pub(super) reason: Option<&'static str>,
     waiting: usize,
@@ -17,7 +17,7 @@ pub(super) struct Delay {
     lasts_at: Option<Instant>,
 }
 
-impl Delay {
+impl Stall {
     /// Learns how many facts wait now.
     pub(super) fn update(&mut self, now: Instant, waiting: usize) {
         if waiting == 0 {
@@ -43,11 +43,11 @@ mod tests {
 
     /// Takes the number of waiting facts in each second. Returns the seconds that are held up.
     fn held_up(counts: impl IntoIterator<Item = usize>) -> alloc::vec::Vec<u64> {
-        let mut delay = Delay::default();
+        let mut stall = Stall::default();
         let seconds = (0..).zip(counts).filter_map(|(second, waiting)| {
             let now = Instant::ORIGIN.saturating_add(Duration::from_secs(second));
-            delay.update(now, waiting);
-            delay.holds_up(now).then_some(second)
+            stall.update(now, waiting);
+            stall.holds_up(now).then_some(second)
         });
         seconds.collect()
     }
