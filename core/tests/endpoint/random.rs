@@ -4,7 +4,8 @@
 //! remaining steps and the violation. `TIDINGS_RANDOM_SEEDS` selects the seeds, as a count such as
 //! `5000` or as a range such as `17..18`.
 //!
-//! The random runs of the tokio driver share all modules but `application`, `outbox` and `run`.
+//! The random runs of the tokio driver share all modules but `application`, `outbox`, `run` and
+//! `situations`.
 
 mod application;
 mod basic;
@@ -15,6 +16,7 @@ mod limits;
 mod outbox;
 mod plan;
 mod run;
+mod situations;
 mod wide;
 
 use self::plan::{Commits, Plan, Realm, Role, Step, TOPICS, Who};
@@ -26,6 +28,14 @@ const DEFAULT_SEEDS: u64 = 10;
 #[test]
 fn random_runs_keep_the_promise() {
     all_pass(wide::draw, crate::seeds(SEEDS_VARIABLE, DEFAULT_SEEDS));
+}
+
+#[test]
+fn random_runs_of_rare_situations_keep_the_promise() {
+    use situations::{READER, WRITER};
+    let run = |_, plan: &Plan| run::run_with_last_entries(plan, WRITER, READER);
+    let seeds = crate::seeds(SEEDS_VARIABLE, DEFAULT_SEEDS);
+    campaign::assert_all_pass(situations::draw, run, seeds);
 }
 
 #[test]

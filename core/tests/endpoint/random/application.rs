@@ -24,6 +24,8 @@ pub(super) struct Application<'a> {
     /// The position from which that reader has resumed, and the filter for which it was stored.
     resumed: Option<(Vec<u8>, &'static str)>,
     process: Process,
+    /// How many facts its readers have had.
+    pub(super) facts: usize,
     /// What the node has done wrong, of the things that the checker does not see.
     pub(super) mistakes: Vec<String>,
 }
@@ -71,6 +73,7 @@ impl<'a> Application<'a> {
             filter: role.reads,
             resumed: None,
             process: Process::default(),
+            facts: 0,
             mistakes: Vec::new(),
         };
         if let Some(station) = role.only_station {
@@ -228,8 +231,11 @@ impl Application<'_> {
     pub(super) fn take_steps(&mut self, bed: &mut Testbed) {
         for step in bed.take_steps(self.host) {
             match step {
-                Step::Item(_, Item::Fact(_)) if self.role.commits == Commits::EachFact => {
-                    self.commit(bed);
+                Step::Item(_, Item::Fact(_)) => {
+                    self.facts += 1;
+                    if self.role.commits == Commits::EachFact {
+                        self.commit(bed);
+                    }
                 }
                 Step::Settled(submission, _) => self.handle_result(submission),
                 Step::Other(Action::Ready(ready)) => self.handle_ready(bed, ready),

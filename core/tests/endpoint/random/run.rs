@@ -11,11 +11,27 @@ use super::plan::{Plan, Step, TOPICS, Who};
 
 /// Returns what the first check that fails has found.
 pub(super) fn run(plan: &Plan) -> Vec<Failure> {
-    let mut run = Run::new(plan);
-    for step in plan.steps.iter().chain(&[Step::Check]) {
-        run.step(*step);
+    Run::play(plan).failures
+}
+
+/// Like `run`. Afterwards, single facts of `writer` must reach `reader` within a second, although
+/// no other traffic follows them. The checker would allow for a keepalive interval.
+pub(super) fn run_with_last_entries(plan: &Plan, writer: usize, reader: usize) -> Vec<Failure> {
+    let mut run = Run::play(plan);
+    // A reader holds the first fact that it gets of a sequence, in case earlier ones follow.
+    run.step(Step::Publish(writer, TOPICS[2], None));
+    // A station's timers cannot hide a late fact after each of these pauses.
+    for pause_s in [6, 14, 27] {
         if !run.failures.is_empty() {
             break;
+        }
+        run.step(Step::Wait(pause_s));
+        let before = run.applications[reader].facts;
+        run.step(Step::Publish(writer, TOPICS[2], None));
+        run.step(Step::Wait(1));
+        if run.applications[reader].facts == before {
+            let message = format!("node {reader} lacks the last entry after a second");
+            (run.failures).push(Failure::new(FailureKind::Mistake, message));
         }
     }
     run.failures
@@ -32,6 +48,18 @@ struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
+    /// Stops at the first check that fails.
+    fn play(plan: &'a Plan) -> Self {
+        let mut run = Self::new(plan);
+        for step in plan.steps.iter().chain(&[Step::Check]) {
+            run.step(*step);
+            if !run.failures.is_empty() {
+                break;
+            }
+        }
+        run
+    }
+
     fn new(plan: &'a Plan) -> Self {
         let mut bed = Testbed::new(setup(plan));
         let mut hosts = Hosts::new(&mut bed, plan);
