@@ -2,7 +2,7 @@
 
 use tidings::latest::{Change, ViewId};
 use tidings::testbed::{Host, Setup, Testbed};
-use tidings::{Duration, Publish, RealmId, Sources};
+use tidings::{Duration, Endpoint, Publish, RealmId, Sources};
 
 const TOPIC: &str = "demo/mode";
 const SECOND: Duration = Duration::from_secs(1);
@@ -52,13 +52,17 @@ impl Site {
         bed.run_for(2 * SECOND);
     }
 
-    /// Both stations have the office's value. Station 1 then misses another key's "new".
+    /// Both stations have the office's value. Station 1 then misses another key's "new", which is
+    /// the only value that a new view loads.
     fn with_uncopied_value(ahead_ms: i64) -> Self {
         let mut site = Self::new(|_| {});
         site.bed.run_for(120 * SECOND);
         site.bed.stop(site.bed.station(1));
         Self::write_at(&mut site.bed, 0, "new", ahead_ms);
-        assert_eq!(site.changes(SECOND), ["set"]);
+        site.bed.restart(site.desk);
+        let open = |node: &mut Endpoint, now| node.latest(now, TOPIC, Sources::Open).unwrap();
+        site.view = site.bed.with(site.desk, open);
+        assert_eq!(site.changes(SECOND), ["set", "live"]);
         site
     }
 
