@@ -2,10 +2,12 @@
 #![cfg(unix)]
 
 mod access;
+#[cfg(feature = "backbone")]
 mod client;
 mod cluster;
 mod failover;
 mod full_log;
+mod headers;
 mod history;
 mod idle;
 mod leaves;

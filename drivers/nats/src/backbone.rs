@@ -30,8 +30,9 @@ use crate::loss::LossWatch;
 use crate::others::Others;
 use crate::records::Records;
 use crate::requests::Requests;
-use crate::stream::{LONG_PAUSE, Stream, Warnings};
+use crate::stream::{LONG_PAUSE, Stream};
 use crate::terms::TermStream;
+use crate::warnings::Warnings;
 use crate::watch::Watcher;
 use crate::{BackboneError, Credentials, Health, failover, setup};
 

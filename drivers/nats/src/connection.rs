@@ -26,6 +26,8 @@ pub(crate) struct Connection {
     pub(crate) login: Option<Login>,
     pub(crate) root_certificates: Option<PathBuf>,
     pub(crate) client_certificate: Option<(PathBuf, PathBuf)>,
+    /// Whether the address of a server that was left out has asked for TLS.
+    pub(crate) inherits_tls: bool,
 }
 
 impl Connection {
@@ -76,8 +78,18 @@ impl Connection {
             .map_err(|error| describe(&error, self))
     }
 
+    /// The same settings for only one server. It needs TLS if any of the present ones does.
+    pub(crate) fn only(&self, server: &ServerAddr) -> Self {
+        Self {
+            servers: vec![server.clone()],
+            inherits_tls: self.requires_tls(),
+            ..self.clone()
+        }
+    }
+
     fn requires_tls(&self) -> bool {
-        self.servers.iter().any(ServerAddr::tls_required)
+        self.inherits_tls
+            || self.servers.iter().any(ServerAddr::tls_required)
             || self.root_certificates.is_some()
             || self.client_certificate.is_some()
     }
@@ -109,7 +121,7 @@ pub(crate) fn parse_server(text: &str) -> Result<ServerAddr, BackboneError> {
 }
 
 /// Leaves out the advice of async-nats, which names methods that an operator cannot call.
-pub(crate) fn tls_error(text: &str) -> BackboneError {
+fn tls_error(text: &str) -> BackboneError {
     let cause = text.split_once("; tls_").map_or(text, |(cause, _)| cause);
     let cause = cause.replace("require_tls(true)", "the station");
     BackboneError::Tls(cause.replace(char::is_control, " "))

@@ -72,11 +72,7 @@ async fn find_other(
 async fn probe(connection: &Connection, server: ServerAddr) -> Result<ServerInfo, String> {
     // The pool has the scheme `tls` for each server that was announced inside TLS.
     let is_verifiable = server.tls_required() || server.host().parse::<IpAddr>().is_ok();
-    let connection = Connection {
-        servers: vec![server],
-        ..connection.clone()
-    };
-    let client = connection.connect(drop).await;
+    let client = connection.only(&server).connect(drop).await;
     let found = client.map_err(|error| error.to_string())?.server_info();
     match found.tls_required && !is_verifiable {
         true => Err("a server that needs TLS is announced by its name outside TLS".into()),

@@ -45,6 +45,10 @@ impl Fault {
         }
     }
 
+    pub(crate) fn broken_connection() -> Self {
+        Self::transient("the connection to NATS broke")
+    }
+
     pub(crate) fn of_kind(self, kind: Kind) -> Self {
         Self { kind, ..self }
     }

@@ -18,6 +18,7 @@ pub struct Health(Arc<Mutex<BTreeMap<Source, Problem>>>);
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
     Login,
+    Tls,
     Subscribing,
     Publishing,
     /// The name of a stream, and an operation on it.
@@ -42,6 +43,10 @@ impl Health {
         let problems = self.current();
         let (source, problem) = problems.first_key_value()?;
         (!matches!(source, Source::Stream(..))).then(|| problem.text.clone())
+    }
+
+    pub(crate) fn has(&self, source: &Source) -> bool {
+        self.current().contains_key(source)
     }
 
     /// Records a problem, and returns whether it is new. With a `life`, it ends unless it recurs.

@@ -44,6 +44,7 @@ mod login;
 mod logs;
 mod loss;
 mod others;
+mod outage;
 mod pages;
 mod payload;
 mod records;
@@ -58,6 +59,7 @@ mod terms;
 mod transfer;
 mod unfinished;
 mod upload;
+mod warnings;
 mod watch;
 
 pub use backbone::Backbone;

@@ -4,6 +4,7 @@
 //! a whole, and applies timeouts to requests.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -11,17 +12,19 @@ use async_nats::{Client, ClientError, ConnectErrorKind, Event, ServerError};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::connection::{Connection, tls_error};
+use crate::connection::Connection;
 use crate::fault::{Attempt, Fault};
 use crate::health::Source;
 use crate::payload::PayloadLimit;
 use crate::session::{Opener, Session, Sessions};
-use crate::{BackboneError, Health};
+use crate::{BackboneError, Health, outage};
 
 /// A refused request is repeated well within this time.
 const REFUSAL_LIFE: Duration = Duration::from_secs(10);
 /// Ends the wait for an echo that NATS has dropped.
 const ECHO_TIMEOUT: Duration = Duration::from_secs(30);
+/// The log suggests causes only after this many losses of the connection.
+const USUAL_LOSSES: u32 = 2;
 const TRANSFER_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
@@ -32,6 +35,8 @@ pub(crate) struct Link {
     pub(crate) domain: Option<Arc<str>>,
     sessions: Sessions,
     is_connected: watch::Receiver<bool>,
+    /// How often the connection was lost since a loss last had a known cause.
+    losses: Arc<AtomicU32>,
 }
 
 impl Link {
@@ -43,19 +48,24 @@ impl Link {
     ) -> Result<Arc<Self>, BackboneError> {
         let (state, is_connected) = watch::channel(false);
         let (problems, domain) = (health.clone(), domain.map(Arc::from));
+        let losses = Arc::<AtomicU32>::default();
+        let counted = Arc::clone(&losses);
         let opener = Opener {
             connection: connection.clone(),
             domain: domain.clone(),
             health: health.clone(),
-            on_event: Arc::new(move |event| handle_event(&event, &state, &problems)),
+            on_event: Arc::new(move |event| handle_event(&event, &state, &problems, &counted)),
         };
         let sessions = opener.start().await?;
+        let outages = outage::explain(connection.clone(), is_connected.clone(), health.clone());
+        tokio::spawn(outages);
         Ok(Arc::new(Self {
             health: health.clone(),
             payload: PayloadLimit(sessions.clone()),
             domain,
             sessions,
             is_connected,
+            losses,
         }))
     }
 
@@ -108,7 +118,7 @@ impl Link {
         tokio::select! {
             biased;
             result = request => result,
-            _ = state.changed() => Err(Fault::transient("the connection to NATS broke")),
+            _ = state.changed() => Err(Fault::broken_connection()),
             cause = deadline => Err(self.unanswered(cause)),
         }
     }
@@ -118,8 +128,17 @@ impl Link {
     }
 
     fn unanswered(&self, cause: &str) -> Fault {
-        let problem = self.health.connection_problem();
-        problem.map_or_else(|| Fault::transient(cause), Fault::permanent)
+        match self.health.connection_problem() {
+            None => Fault::transient(cause),
+            // Replays wait for a new certificate as for the end of any outage, and get no gap.
+            Some(problem) if self.health.has(&Source::Tls) => Fault::transient(problem),
+            Some(problem) => Fault::permanent(problem),
+        }
+    }
+
+    /// Notes that the losses of the connection so far have a known cause.
+    pub(crate) fn explain_losses(&self) {
+        self.losses.store(0, Relaxed);
     }
 
     /// Waits for a second in which bytes arrive while a request is held up behind them.
@@ -136,7 +155,12 @@ impl Link {
     }
 }
 
-fn handle_event(event: &Event, is_connected: &watch::Sender<bool>, health: &Health) {
+fn handle_event(
+    event: &Event,
+    is_connected: &watch::Sender<bool>,
+    health: &Health,
+    losses: &AtomicU32,
+) {
     if let Some((source, text, life)) = permanent_problem(event) {
         if health.raise(source, text.clone(), life) {
             tracing::error!("{text}");
@@ -152,9 +176,12 @@ fn handle_event(event: &Event, is_connected: &watch::Sender<bool>, health: &Heal
             is_connected.send_replace(true);
         }
         Event::Disconnected => {
-            tracing::warn!(
-                "lost the connection to NATS; if that repeats, check whether its disk is full"
-            );
+            match losses.fetch_add(1, Relaxed) {
+                ..USUAL_LOSSES => tracing::warn!("lost the connection to NATS"),
+                _ => tracing::warn!(
+                    "lost the connection to NATS again; unless it was restarted, check the network and whether its disk is full"
+                ),
+            }
             is_connected.send_replace(false);
         }
         Event::Closed => {
@@ -192,14 +219,9 @@ fn permanent_problem(event: &Event) -> Option<(Source, String, Option<Duration>)
     Some((source, format!("NATS reports {refusal}; {next_step}"), life))
 }
 
-/// Reads the text with which the client reports a failed reconnection.
+/// Reads the text with which the client reports a refused reconnection.
 fn login_error(text: &str) -> Option<BackboneError> {
-    use ConnectErrorKind::{Authentication, AuthorizationViolation, Tls};
-    if let Some(cause) = text.strip_prefix(&format!("{Tls}: ")) {
-        // A cause with an address concerns only that server, which may be an announced one. The
-        // outage can then end without an operator.
-        return (!cause.contains("://")).then(|| tls_error(cause));
-    }
+    use ConnectErrorKind::{Authentication, AuthorizationViolation};
     let refusals = [Authentication, AuthorizationViolation].map(|kind| kind.to_string());
     (refusals.iter().any(|refusal| refusal == text)).then_some(BackboneError::NotAuthorized)
 }

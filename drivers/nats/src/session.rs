@@ -6,6 +6,7 @@
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use async_nats::connection::State;
@@ -46,6 +47,12 @@ impl Session {
     pub(crate) fn is_connected(&self) -> bool {
         // A client whose task has ended keeps its last state.
         self.life.has_changed().is_ok() && self.client.connection_state() == State::Connected
+    }
+
+    /// The number of the client's current connection, if it has one.
+    pub(crate) fn connection(&self) -> Option<u64> {
+        let connects = self.client.statistics().connects.load(Relaxed);
+        self.is_connected().then_some(connects)
     }
 
     /// Returns when all that was queued in either direction has arrived.

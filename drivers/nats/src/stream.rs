@@ -3,26 +3,28 @@
 //! It opens the stream, appends to it, queries its state and creates its consumers. After a fault,
 //! it logs the cause and pauses before the next attempt.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_nats::jetstream::ErrorCode;
 use async_nats::jetstream::stream::{Info, State};
 use bytes::Bytes;
-use serde_json::{Value, json};
+use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tidings::internal::backbone::StreamWriter;
 use tidings::{RunId, WallMs};
 use tokio::time::{Instant, sleep};
 
-use crate::api::{Api, REQUEST_TIMEOUT, retry};
-use crate::consumer::Consumer;
+use crate::api::{Api, retry};
+use crate::consumer::message::{self, Position};
+use crate::consumer::{self, Consumer};
 use crate::fault::{Attempt, Fault, Kind};
 use crate::health::Source;
 use crate::layout::{self, Wanted};
 use crate::size::{self, MESSAGE_OVERHEAD};
+use crate::warnings::Warnings;
 use crate::{BackboneError, setup, state};
 
 /// The pause after a transient fault.
@@ -37,27 +39,11 @@ const LEADER_CATCH_UP: Duration = Duration::from_secs(5);
 /// in between can lose its files too, and then stores nothing. A starting station does not pause,
 /// because it cannot tell a deleted stream from one that never existed.
 pub(crate) const DELETION_PAUSE: Duration = Duration::from_secs(2);
-const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a permanent fault counts after the last attempt that met it.
 const PROBLEM_LIFE: Duration = Duration::from_secs(30);
 const ONE_REPLICA: &str =
     "a kept realm has one replica, so one lost disk erases it; raise the stream's replicas to 3";
 const NOT_FOREVER: &str = "a realm is kept forever, but its stream removes the oldest entries at its size; to refuse new ones instead, set keep_full to refuse";
-
-/// Spaces out repeated warnings.
-#[derive(Debug, Default)]
-pub(crate) struct Warnings(Mutex<Option<Instant>>);
-
-impl Warnings {
-    pub(crate) fn is_due(&self) -> bool {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_due = last.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
-        if is_due {
-            *last = Some(Instant::now());
-        }
-        is_due
-    }
-}
 
 #[derive(Clone, Debug)]
 pub(crate) struct Stream {
@@ -65,6 +51,7 @@ pub(crate) struct Stream {
     name: Arc<str>,
     wanted: Arc<Wanted>,
     warnings: Arc<Warnings>,
+    consumers: Arc<consumer::Shared>,
     /// The last number in the latest state, or 0 once the follower has taken it.
     noted_end: Arc<AtomicU64>,
     /// Whether the latest state had too few replicas.
@@ -83,6 +70,7 @@ impl Stream {
             name: wanted.config.name.as_str().into(),
             wanted: Arc::new(wanted),
             warnings: Arc::default(),
+            consumers: Arc::default(),
             noted_end: Arc::default(),
             lacks_replicas: Arc::default(),
             was_found: Arc::default(),
@@ -173,18 +161,9 @@ impl Stream {
 
     /// The time that a message carries, if it was uploaded.
     pub(crate) async fn original_time(&self, sequence: u64) -> Attempt<Option<WallMs>> {
-        let request = async {
-            let session = self.api.link.session();
-            let stream = session.jetstream.get_stream_no_info(self.name()).await;
-            let message = stream
-                .map_err(Fault::transient)?
-                .get_raw_message(sequence)
-                .await;
-            Ok(layout::original_time(
-                &message.map_err(Fault::transient)?.payload,
-            ))
-        };
-        self.api.link.within(REQUEST_TIMEOUT, request).await
+        let message = message::get(&self.api, &self.name, Position::At(sequence)).await?;
+        let message = message.ok_or_else(|| Fault::transient("the message is missing"))?;
+        Ok(message.original_time)
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -282,13 +261,9 @@ impl Stream {
             return Ok(0);
         }
         for sequence in (state.first_sequence..=state.last_sequence).rev() {
-            let (subject, body) = (
-                format!("STREAM.MSG.GET.{}", self.name),
-                json!({"seq": sequence}),
-            );
-            match self.api.request::<Value>(subject, &body).await {
-                Err(fault) if fault.code == Some(ErrorCode::NO_MESSAGE_FOUND) => {}
-                result => return result.map(|_| sequence),
+            let message = message::get(&self.api, &self.name, Position::At(sequence)).await?;
+            if message.is_some() {
+                return Ok(sequence);
             }
         }
         Ok(0)
@@ -323,7 +298,7 @@ impl Stream {
     }
 
     pub(crate) async fn consumer(&self, from: u64) -> Attempt<Consumer> {
-        Consumer::create(&self.api, &self.name, from).await
+        Consumer::create(&self.api, &self.name, &self.consumers, from).await
     }
 
     /// Records a problem of `operation` for this long, and returns whether it is new.

@@ -15,7 +15,8 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::fault::Attempt;
-use crate::stream::{Stream, Warnings};
+use crate::stream::Stream;
+use crate::warnings::Warnings;
 
 /// The interval at which a station that holds terms tries to create their stream.
 const CREATE_INTERVAL: Duration = Duration::from_secs(5);

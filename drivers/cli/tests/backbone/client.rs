@@ -1,53 +1,21 @@
 //! A station outlives what could stop its NATS client.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tidings::Outcome;
+use tidings_nats::{Backbone, Credentials};
+use tidings_tokio::{Node, StationServer, generate_key};
+use tokio::time::{sleep, timeout};
 
 use crate::backbone::nats::Nats;
-use crate::backbone::nodes::{connect, publish, read_three, read_until, realm, subscribe};
+use crate::backbone::nodes::{connect, fact, publish, read_until, realm, request};
+use crate::common::{TIMEOUT, wait_until};
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_carriage_return_in_a_header_stops_no_station() {
-    let Some(nats) = Nats::start("") else { return };
-    let station = nats.station(&[]);
-    let (mut reader, resume) = read_three(&station).await;
-
-    // async-nats would not send this header.
-    let (header, subject) = ("NATS/1.0\r\nNote: a\rb\r\n\r\n", realm());
-    let (header_len, len) = (header.len(), header.len() + "junk".len());
-    let mut other = TcpStream::connect(nats.address()).unwrap();
-    write!(
-        other,
-        "CONNECT {{\"headers\":true,\"verbose\":false}}\r\nSUB stored 1\r\n\
-         HPUB tidings.default.log.{subject} stored {header_len} {len}\r\n{header}junk\r\n"
-    )
-    .unwrap();
-    let mut lines = BufReader::new(other).lines().map(Result::unwrap);
-    assert!(lines.any(|line| line.contains("\"seq\"")));
-
-    publish(&connect(&station).await, 3..4).await;
-    assert_eq!(read_until(&mut reader, "3").await, "gap 3");
-    let restarted = nats.station(&[]);
-    let mut reader = subscribe(&restarted, resume).await;
-    assert!(read_until(&mut reader, "3").await.ends_with("gap 3"));
-}
-
-#[cfg(feature = "backbone")]
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_station_replaces_a_client_whose_task_has_panicked() {
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicUsize, Ordering};
-    use std::time::Duration;
-
-    use tidings::Outcome;
-    use tidings_nats::{Backbone, Credentials};
-    use tidings_tokio::{Node, StationServer, generate_key};
-    use tokio::time::{sleep, timeout};
-
-    use crate::backbone::nodes::{fact, request};
-    use crate::common::{TIMEOUT, wait_until};
-
     let Some(mut nats) = Nats::start("") else {
         return;
     };

@@ -1,11 +1,13 @@
 //! TLS to NATS, and the servers that a station accepts from a cluster's announcements.
 
+use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::mpsc;
 use std::thread;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -34,6 +36,17 @@ impl Certificate {
         command.arg("-out").arg(&file).arg("-keyout").arg(&key);
         assert!(command.output().unwrap().status.success());
         Some(Self { file, key })
+    }
+
+    /// Signs it again, with a validity that ends at once.
+    fn expire(&self) {
+        let mut command = Command::new(program("openssl").unwrap());
+        command.args(["x509", "-days", "0", "-in"]).arg(&self.file);
+        let signed = command.arg("-signkey").arg(&self.key).output().unwrap();
+        assert!(signed.status.success());
+        fs::write(&self.file, signed.stdout).unwrap();
+        // It is still valid during its last second.
+        thread::sleep(Duration::from_secs(2));
     }
 
     /// The settings of a server that presents it. `more` has further keys of its block `tls`.
@@ -88,6 +101,31 @@ fn tls_verifies_both_sides() {
     fails_at(&url, &[&ours.trusted("")], "cannot join the backbone");
     let station = nats.station(&[&ours.trusted(&client)]);
     assert_eq!(publish(&station, &[], "hello").0, 0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_running_station_names_a_certificate_that_keeps_it_from_reconnecting() {
+    let names = [BY_ADDRESS, "DNS:other.test", BY_ADDRESS];
+    let [Some(right), Some(misnamed), Some(expired)] = names.map(Certificate::new) else {
+        return;
+    };
+    expired.expire();
+    let trusted = folder("authorities").join("pem");
+    let pems = [&right, &misnamed, &expired].map(|it| fs::read(&it.file).unwrap());
+    fs::write(&trusted, pems.concat()).unwrap();
+    let Some(mut nats) = Nats::start(&right.server("")) else {
+        return;
+    };
+    let station = Watched::start(&nats.url(), &[&config(&format!("tls_ca = {trusted:?}"))]);
+    for (wrong, cause) in [(expired, "expired"), (misnamed, "is not valid for")] {
+        nats.reconfigure(&right.server(""), &wrong.server(""));
+        station.complains(cause);
+        station.reports("TLS to NATS failed");
+        nats.reconfigure(&wrong.server(""), &right.server(""));
+        assert_serves(&station);
+        wait_until(|| station.is_healthy());
+    }
 }
 
 #[test]
