@@ -76,6 +76,12 @@ impl BackboneSettings {
         self.batch_signatures |= flags.batch_signatures;
     }
 
+    /// The backbone's name, unless it is the default.
+    #[cfg(feature = "backbone")]
+    pub(crate) fn name(&self) -> Option<&str> {
+        self.name.as_deref()
+    }
+
     /// The keys of `[station.backbone]` that have flags, apart from `realms`.
     pub(crate) fn lasting_keys(&self) -> Vec<(&'static str, Value)> {
         let mut keys = vec![("servers", Value::from_iter(&self.servers))];

@@ -48,6 +48,11 @@ pub(super) struct Saves {
     written: Option<PathBuf>,
 }
 
+/// Whether a folder has saves of any stream, uploaded or not.
+pub(super) fn exist_in(base: &Path) -> bool {
+    [PENDING, UPLOADED].iter().any(|it| base.join(it).exists())
+}
+
 impl Saves {
     /// Finds the saves of a stream. `base` is a folder in which the upload can write.
     pub(super) fn find(base: &Path, stream: &str, realm: RealmId) -> Result<Self, Stop> {

@@ -29,6 +29,7 @@ use tokio::time::sleep;
 
 use super::progress::show_progress;
 use super::replacement::{Replacement, Requested};
+use super::saves;
 use super::sending::{Fallible, INTERRUPTED, now};
 use super::source::BackboneArgs;
 use super::{UploadFlags, lacks};
@@ -57,6 +58,8 @@ pub(crate) async fn run(
 ) -> Result<Exit, Failure> {
     let (folder, settings) = (Folder::new(dir.to_owned()), args.settings(dir)?);
     let (bookmarks, is_writable) = (Bookmarks::load(dir)?, tempfile::tempfile_in(dir).is_ok());
+    // Nothing tells a backup from a host's own folder, but a first move is neither of these.
+    let may_be_backup = !bookmarks.is_empty() || saves::exist_in(dir);
     let done = upload((&folder, is_writable), &settings, bookmarks, flags).await;
     done.map_err(|why| Failure::usage(format!("cannot upload {folder}: {why}")))?;
     if !folder.operator_file().exists() || args.config.is_some() || !is_writable {
@@ -66,11 +69,27 @@ pub(crate) async fn run(
     // A start on the local log would add publications that the backbone never gets.
     let saved = Config::load_or_default(Some(&folder.station_file()))?.station;
     station_file::save_backbone(&folder, &settings.backbone, &saved.backbone)?;
-    log(format_args!(
-        "the upload is complete. now run {} up {folder}",
-        program()
-    ));
+    match may_be_backup {
+        true => advise_after_restore(&folder, settings.backbone.name()),
+        false => log(format_args!(
+            "the upload is complete. now run {} up {folder}",
+            program()
+        )),
+    }
     Ok(Exit::Done)
+}
+
+/// Only the hosts' own folders have the revocations since a backup, so those are the first choice.
+fn advise_after_restore(folder: &Folder, backbone_name: Option<&str>) {
+    let program = program();
+    let flag = backbone_name.map(|name| format!(" --backbone-name {name}"));
+    log(format_args!(
+        "the upload is complete. now start each host from its own folder, which writes back its revocations: {program} up DIR{}",
+        flag.unwrap_or_default()
+    ));
+    log(format_args!(
+        "if no folder is newer than {folder}, run {program} up {folder}. a backup readmits the members that were revoked after it, so revoke those again"
+    ));
 }
 
 async fn upload(

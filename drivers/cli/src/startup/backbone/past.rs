@@ -45,6 +45,10 @@ impl Bookmarks {
         loaded.map(Self).map_err(refuse)
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(crate) fn get(&self, realm: RealmId) -> Option<&Bookmark> {
         self.0.get(&realm.to_string())
     }

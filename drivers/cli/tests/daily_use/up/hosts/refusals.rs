@@ -3,7 +3,7 @@
 use async_nats::jetstream::stream::Config;
 
 use super::Hosts;
-use super::moves::replay;
+use super::moves::{replay, up};
 use super::uploads::{self, stopped_station, upload};
 use crate::backbone::nats::{Nats, log_stream};
 use crate::daily_use::site::Site;
@@ -136,4 +136,34 @@ async fn an_upload_deletes_nothing_while_a_replica_is_down() {
         .logged("only 2 of its 3 replicas");
     assert_eq!(stream(&cluster[0]).await, before);
     assert_works(&site);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_advice_after_the_recipe_for_a_refusal_keeps_a_revoked_member_out() {
+    let Some(nats) = Nats::start("") else { return };
+    let mut hosts = Hosts::start(Site::new(), &[nats.url()]);
+    for name in ["alice", "eve"] {
+        hosts.invite(&format!("team {name}"));
+    }
+    publish(&hosts.site, "alice", "-m before").exits(0);
+    hosts.site.start("data backup team good").exits(0);
+    hosts.invite("team --revoke eve");
+    hosts.ups[0].take().unwrap().stops("-TERM", 0);
+
+    let site = &hosts.site;
+    site.start("data backup team now").exits(0);
+    let save_present_stream = r#"for log in now/data/*.sqlite; do
+        save=good/saved-for-upload/tidings_second_log_$(basename "$log" .sqlite)/0
+        mkdir -p "$save" && cp "$log" "$save"; done"#;
+    site.start_script(save_present_stream).exits(0);
+    let upload = site.start("data upload good --backbone-name second");
+    let log = upload.exits(0).logged("up good. a backup readmits").err();
+    let (_, advice) = log.split_once(" up DIR").unwrap();
+    let flags = advice.lines().next().unwrap();
+    assert_eq!(flags, " --backbone-name second");
+
+    let _up = up(site, &format!("team{flags}"));
+    publish(site, "alice", "-m after").exits(0);
+    publish(site, "eve", "-m after").exits(4);
 }
