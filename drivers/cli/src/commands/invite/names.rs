@@ -5,6 +5,8 @@
 //! contain a separator or a quote, so no dialect has to be guessed. If the file is a spreadsheet
 //! with a header, `columns` first reduces its rows to that form.
 
+mod odd_rows;
+
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::File;
@@ -95,6 +97,8 @@ pub(super) fn read(file: &Path) -> Result<Vec<Line>, Failure> {
             "it has no names. write NAME or NAME ID on each line",
         ));
     }
+    let oddity =
+        odd_rows::check(&table.members).map_err(|(line, why)| bad_line(file, line, why))?;
     let numbers = |lines: &[usize]| some_of(lines.iter().map(usize::to_string));
     if !table.titles.is_empty() {
         let titles = numbers(&table.titles);
@@ -123,6 +127,9 @@ pub(super) fn read(file: &Path) -> Result<Vec<Line>, Failure> {
             "skipped {} lines that repeat earlier ones, such as line {first}",
             count(table.repeats.len() as u64)
         )),
+    }
+    if let Some(warning) = oddity {
+        log(warning);
     }
     Ok(table.members)
 }

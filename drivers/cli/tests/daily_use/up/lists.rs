@@ -34,6 +34,20 @@ fn a_spreadsheet_gives_each_member_a_folder_that_works() {
 }
 
 #[test]
+fn the_total_below_a_table_becomes_no_member() {
+    let (site, _up) = realm(&[]);
+    let [ann, bob] = ["ann.key", "bob.key"].map(|file| site.keygen(file));
+    let table = format!("Name,Room,ID\r\nann,Hall,{ann}\r\nbob,Attic,{bob}\r\n");
+    invite(&site, format!("{table}Total,2,\r\n"))
+        .exits(2)
+        .logged("line 4 of names.csv, so nobody was invited: it looks like a total");
+    assert!(!site.folder.join("Total").exists());
+    let run = invite(&site, format!("{table}cy,Hall,\r\n")).exits(0);
+    let out = run.logged("line 4 is the only one without an id").out();
+    assert!(out.starts_with("invited 3"), "{out}");
+}
+
+#[test]
 #[ignore = "slow"]
 fn a_bad_line_is_named_before_anything_changes() {
     let (site, _up) = realm(&["ann", "eve"]);
