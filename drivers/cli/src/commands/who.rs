@@ -17,7 +17,7 @@ use clap::Args;
 use futures_util::future::join_all;
 use tidings::presence::{Change, Member};
 use tidings::record::{Query, Record, Statement};
-use tidings::{NodeId, RealmId};
+use tidings::{LinkError, LinkStatus, NodeId, RealmId};
 use tidings_common::files::GrantSource;
 use tidings_tokio::{Node, NodeError, Presence};
 use tokio::time::timeout;
@@ -120,6 +120,7 @@ async fn list(
     })?;
     let members = view.members();
     let mut coverage = Coverage {
+        node,
         stations: args.node.stations.len(),
         warning: None,
     };
@@ -140,7 +141,7 @@ async fn list(
     };
     let mut rows = Vec::from_iter(rows.into_iter().filter_map(prepare));
     rows.sort();
-    let summary = rows::summary(&rows);
+    let summary = rows::summary(&rows) + &coverage.remark_on_spares();
     if let Some(time) = args.offline_for {
         rows.retain(|row| row.may_be_offline_for(time));
     }
@@ -187,7 +188,7 @@ async fn distributors(
 async fn follow(
     view: &Presence,
     listed: Vec<Member>,
-    mut coverage: Coverage,
+    mut coverage: Coverage<'_>,
     print: impl Fn(Row) -> io::Result<()>,
 ) -> io::Result<()> {
     let mut listed = BTreeMap::from_iter(listed.into_iter().map(|member| (member.id, member)));
@@ -210,14 +211,17 @@ async fn follow(
 }
 
 /// Logs when the list stops covering all stations, and when it covers them again.
-struct Coverage {
+struct Coverage<'a> {
+    node: &'a Node,
     stations: usize,
     warning: Option<String>,
 }
 
-impl Coverage {
+impl Coverage<'_> {
     fn check(&mut self, view: &Presence) {
-        let (missing, all) = (view.missing_stations(), self.stations);
+        let spares = self.spares();
+        let missing = view.missing_stations().saturating_sub(spares);
+        let all = self.stations - spares;
         let warning = (missing > 0).then(|| {
             let cause = view.obstacle().map(|obstacle| format!(": {obstacle}"));
             format!(
@@ -230,4 +234,28 @@ impl Coverage {
             self.warning = warning;
         }
     }
+
+    /// What the summary says in place of a warning. A name server's fault looks like a spare too.
+    fn remark_on_spares(&self) -> String {
+        match self.spares() {
+            0 => String::new(),
+            spares => format!(
+                " (without {spares} of {} stations, which seem to be spares: their names do not resolve, or lead to another key)",
+                self.stations
+            ),
+        }
+    }
+
+    fn spares(&self) -> usize {
+        let links = self.node.status().links;
+        links.iter().filter(|link| is_spare(link)).count()
+    }
+}
+
+/// Whether a station has never answered, and its address does not lead to its key.
+fn is_spare(link: &LinkStatus) -> bool {
+    let failure = link
+        .dial_failure
+        .or_else(|| link.last_error.map(LinkError::text));
+    link.links == 0 && matches!(failure, Some("unknown_host" | "wrong_station"))
 }

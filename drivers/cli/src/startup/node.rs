@@ -1,6 +1,7 @@
 //! Starts the node of a subcommand from its flags, waits for its stations, and closes it at the end
 //! of the run.
 
+use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -172,9 +173,18 @@ pub(crate) async fn connected_within(
             // A failed dial does not end this wait.
             node.connected(up + 1, Duration::from_millis(20)).await.ok();
         };
-        log(format_args!("connected to {reached} of {all} stations"));
+        log_connected(reached, all);
     }
     Ok(())
+}
+
+/// Logs the count unless it repeats the last one, because a command such as `up` has several nodes.
+fn log_connected(reached: usize, all: usize) {
+    static LOGGED: Mutex<(usize, usize)> = Mutex::new((0, 0));
+    let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
+    if std::mem::replace(&mut *logged, (reached, all)) != (reached, all) {
+        log(format_args!("connected to {reached} of {all} stations"));
+    }
 }
 
 /// How long a publisher resends, and waits through an outage.

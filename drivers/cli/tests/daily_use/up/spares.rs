@@ -4,6 +4,7 @@ use tidings_common::files::NodeConfig;
 use tidings_faults::pipeline::reserve_port;
 
 use super::{publish, sub};
+use crate::daily_use::name_lookup::{COUNTING_RESOLVER, with_resolver};
 use crate::daily_use::site::{Process, Site};
 
 const ANOTHER_KEY: &str = "has another key than the one that was named";
@@ -40,6 +41,31 @@ fn invitations_keep_the_other_spares_when_one_is_installed() {
     // The spares also outlast a change of the station's own address.
     let _up = up_on(&site, site.port()).logged("each earlier member");
     assert_eq!(stations(&site, "team/operator.toml")[1..], [spare]);
+}
+
+#[test]
+fn absent_spares_cost_one_line_and_no_warning() {
+    let site = Site::new();
+    up_on(&site, site.port()).stops("-TERM", 0);
+    let [b, c] = ["b.key", "c.key"].map(|file| site.keygen(file));
+    // One name does not resolve, and the other address leads to the present station.
+    let (unknown, early) = (format!("{b}@b.test"), format!("{c}@127.0.0.1"));
+    let listed = format!(
+        "\", \"tls://{unknown}:{0}\", \"tls://{early}:{0}\"]",
+        site.port()
+    );
+    let operator = site.read("team/operator.toml").replacen("\"]", &listed, 1);
+    site.write("team/operator.toml", operator);
+
+    let start = with_resolver(&site, COUNTING_RESOLVER);
+    let service = start("up team").awaits("invite team");
+    let log = start("who team").exits(0).logged("2 of 3 stations").err();
+    assert!(
+        log.lines().count() == 1 && !log.contains("warning"),
+        "{log}"
+    );
+    let log = service.stops("-TERM", 0).err();
+    assert_eq!(log.matches("connected to 1 of 3").count(), 1, "{log}");
 }
 
 #[test]
