@@ -1,7 +1,6 @@
 //! The outbox for flash, on the bed. `random/outbox.rs` has its random runs.
 
 mod calls;
-mod chip;
 mod controls;
 mod fixture;
 pub(crate) mod memory;

@@ -25,15 +25,22 @@
 //! }
 //! ```
 //!
-//! Without the feature `tls`, the crate needs no allocator. The repository has a whole task for
-//! embassy in `drivers/firmware/examples/embassy.rs`.
+//! The repository has a whole task for embassy in `drivers/firmware/examples/embassy.rs`.
+//!
+//! The feature `store` adds the module `store`, which keeps the outbox of an `Endpoint` in NOR
+//! flash. Without that feature and `tls`, the crate needs no allocator.
 
 #![no_std]
+
+#[cfg(feature = "store")]
+extern crate alloc;
 
 mod channel;
 mod driver;
 mod fault;
 mod platform;
+#[cfg(feature = "store")]
+pub mod store;
 #[cfg(feature = "tls")]
 mod tls;
 

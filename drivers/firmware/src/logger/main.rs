@@ -1,5 +1,5 @@
 //! Example firmware that keeps its readings in flash until its station has accepted them. It is a
-//! member like `member/main.rs`, with an [`Outbox`] on the store of the core's example `logger`.
+//! member like `member/main.rs`, with an [`Outbox`] on the store of `tidings-embedded`.
 //!
 //! RAM stands in for the flash, so the firmware imitates its power cuts. It drops its node and its
 //! outbox, and starts them again from the store.
@@ -29,8 +29,6 @@ mod platform;
 mod ram_flash;
 #[path = "../random.rs"]
 mod random;
-#[path = "../../../../core/examples/logger/store.rs"]
-mod store;
 
 use board::Uart;
 use embassy_futures::block_on;
@@ -38,10 +36,10 @@ use host::log;
 use line::Line;
 use node::{REALM, STATION};
 use ram_flash::{PAGE, PAGES, RamFlash};
-use store::Store;
 use tidings::endpoint::flash::{Outbox, Work};
 use tidings::endpoint::{self, Step};
 use tidings::{Action, Now, Publish, RealmId};
+use tidings_embedded::store::Store;
 
 const HEAP_BYTES: usize = 180 * 1024;
 const TOPIC: &str = "demo/acme/readings";
@@ -52,7 +50,7 @@ const READINGS: u32 = 40;
 
 /// What outlasts an imitated power cut.
 struct Device {
-    store: Store<RamFlash>,
+    flash: RamFlash,
     line: Line<Uart>,
     last_stored: u32,
     removals: u32,
@@ -70,7 +68,7 @@ fn main() -> ! {
     // SAFETY: `main` runs once.
     let flash = unsafe { RamFlash::take() };
     let mut device = Device {
-        store: Store::new(flash, 0..3 * PAGE, 3 * PAGE..PAGES * PAGE),
+        flash,
         line: Line::new(uart),
         last_stored: 0,
         removals: 0,
@@ -85,8 +83,11 @@ fn main() -> ! {
 impl Device {
     /// Runs a node until the next imitated power cut, and says when that has come.
     fn run(&mut self, clock: &mut dyn FnMut() -> Now) -> &'static str {
-        let epoch = block_on(self.store.epoch()).ok();
-        let slots = block_on(self.store.slots(SLOTS)).ok();
+        let (queue, map) = (0..3 * PAGE, 3 * PAGE..PAGES * PAGE);
+        let store = block_on(Store::open(&mut self.flash, queue, map, SLOTS, MAX_LEN));
+        let mut store = store.unwrap_or_else(|error| panic!("{error}"));
+        let epoch = block_on(store.epoch()).ok();
+        let slots = block_on(store.slots()).ok();
         let (epoch, slots) = epoch.zip(slots).expect("cannot read the flash");
         let mut node = node::start(clock(), epoch);
         let outbox = Outbox::new(&mut node, clock(), slots, MAX_LEN);
@@ -112,7 +113,7 @@ impl Device {
                 Work::Lost(_, why) => log!("loss {why}"),
                 Work::Held(_, why) => log!("held {why}"),
                 Work::Step(Step::Store(request @ endpoint::Store::Epoch(block))) => {
-                    match block_on(self.store.store_epoch(block.bound())) {
+                    match block_on(store.store_epoch(now, block.bound())) {
                         Ok(()) => node.stored(request),
                         Err(_) => node.store_failed(request),
                     }
@@ -139,8 +140,8 @@ impl Device {
                             return "before a removal";
                         }
                     }
-                    if block_on(self.store.serve(&mut outbox, now, request)).is_err() {
-                        log!("the flash is full, or has failed");
+                    if let Err(error) = block_on(store.serve(&mut outbox, now, request)) {
+                        log!("store {error}");
                     }
                 }
             }

@@ -1,28 +1,23 @@
 //! A device that keeps its readings in flash until its station has accepted them.
 //!
-//! `store.rs` runs its outbox on the crate `sequential-storage`, and is the file to copy. Here the
-//! flash is the file `device.flash`, and `core/tests/endpoint/flash/chip.rs` tests the same store
-//! on a chip that loses power. Start it with the same arguments as the example `member`. It
-//! publishes the time on `demo/acme/readings` each second, so stop the station or the device, and
-//! watch.
-
-extern crate alloc;
+//! Its outbox runs on this crate's store, and the flash is the file `device.flash`. Start it with
+//! the same arguments as the core's example `member`. It publishes the time on `demo/acme/readings`
+//! each second, so stop the station or the device, and watch.
 
 mod file_flash;
-#[path = "../member/invitation.rs"]
+#[path = "../../../../core/examples/member/invitation.rs"]
 mod invitation;
-mod store;
 #[expect(dead_code, reason = "this device keeps its epoch in flash")]
-#[path = "../member/system.rs"]
+#[path = "../../../../core/examples/member/system.rs"]
 mod system;
 
 use embassy_futures::block_on;
 use tidings::endpoint::flash::{Outbox, Work};
 use tidings::endpoint::{self, Endpoint, Step};
 use tidings::{Action, Duration, Entropy, Publish};
+use tidings_embedded::store::Store;
 
 use crate::file_flash::{FileFlash, PAGE};
-use crate::store::Store;
 use crate::system::{Result, Socket, now, random};
 
 const TOPIC: &str = "demo/acme/readings";
@@ -36,10 +31,12 @@ fn main() -> Result<()> {
 
 async fn run() -> Result<()> {
     let flash = FileFlash::open("device.flash", 64 * PAGE)?;
-    let mut store = Store::new(flash, 0..48 * PAGE, 48 * PAGE..64 * PAGE);
-    let unreadable = |error| format!("cannot read the flash: {error:?}");
-    let epoch = store.epoch().await.map_err(unreadable)?;
-    let slots = store.slots(SLOTS).await.map_err(unreadable)?;
+    let (queue, map) = (0..48 * PAGE, 48 * PAGE..64 * PAGE);
+    let mut store = Store::open(flash, queue, map, SLOTS, MAX_LEN).await?;
+    if let Some(warning) = store.warning() {
+        eprintln!("{warning}");
+    }
+    let (epoch, slots) = (store.epoch().await?, store.slots().await?);
 
     let (settings, entropy) = (invitation::settings()?, Entropy::from_os(random()?));
     let mut node = Endpoint::new(settings, Some(epoch), now(), entropy)?;
@@ -65,9 +62,12 @@ async fn run() -> Result<()> {
                 }
             }
             Work::Step(Step::Store(request @ endpoint::Store::Epoch(block))) => {
-                match store.store_epoch(block.bound()).await {
+                match store.store_epoch(now(), block.bound()).await {
                     Ok(()) => node.stored(request),
-                    Err(_) => node.store_failed(request),
+                    Err(error) => {
+                        eprintln!("{error}");
+                        node.store_failed(request);
+                    }
                 }
             }
             Work::Step(Step::Dial(station, host, port)) => match socket.connect(host, port) {
@@ -91,7 +91,7 @@ async fn run() -> Result<()> {
             Work::Step(_) => {}
             request => {
                 if let Err(error) = store.serve(&mut outbox, now(), request).await {
-                    eprintln!("the flash has failed: {error:?}");
+                    eprintln!("{error}");
                 }
             }
         }
