@@ -12,13 +12,14 @@ import backbones
 import derived_keys
 import endpoints
 import epochs
+import flash
 import history
 import outbox
 import passes
 import positions
 import relays
 import terms
-from releases import CURRENT, EIGHTH, FIFTH, FIRST, FOURTH, SIXTH, THIRD, Release
+from releases import CURRENT, EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SIXTH, THIRD, Release
 from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, objects, shifted_clock
 
 
@@ -48,6 +49,8 @@ def checks(release: Release) -> Iterator[Check]:
         yield from relays.checks(release)
     if release.is_at_least(EIGHTH):
         yield from endpoints.checks(release)
+    if release == NINTH:
+        yield from flash.checks(release)
 
 
 def check_node_files(released: Path) -> None:

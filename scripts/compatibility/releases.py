@@ -20,6 +20,7 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 WORK = TARGET / "releases"
 MIRROR = WORK / "workspace"
 CURRENT = TARGET / "debug/tidings"
+CURRENT_LOGGER = TARGET / "debug/examples/logger"
 # The command that runs a program with the current Python package.
 WITH_PACKAGE = ("env", f"PYTHONPATH={TARGET}/python/site")
 # Released code runs too briefly to repay an optimised core.
@@ -50,6 +51,11 @@ class Release:
         return TARGET / f"debug/examples/valve-{self.commit}-{crates}"
 
     @property
+    def logger(self) -> Path:
+        """The release's example `logger`, compiled with its own crates."""
+        return TARGET / f"debug/examples/logger-{self.commit}"
+
+    @property
     def directions(self) -> list[tuple[str, Path, Path]]:
         """Both orders of the released and the current command, each with the name of the first."""
         return [("released", self.command, CURRENT), ("current", CURRENT, self.command)]
@@ -77,16 +83,21 @@ RELEASES = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH]
 
 
 def build_commands(releases: list[Release]) -> None:
-    """Builds the current command, each release's command unoptimised, and the valves."""
+    """Builds the current command, each release's command unoptimised, and the devices."""
     # With an example among the targets, cargo selects the features of the test build.
-    current = build(ROOT, "--locked", "--bin=tidings", "--example=own_loop")
+    current = build(ROOT, "--locked", "--bin=tidings", "--example=own_loop", "--example=logger")
     write_mirror(releases)
     examples = [f"--example={release.command.name}" for release in releases]
     released = build(MIRROR, *examples, UNOPTIMISED)
     for release in releases:
         if release.is_at_least(EIGHTH):
-            compile_valve(release, "current", current[ROOT / "core"])
-            compile_valve(release, "released", released[release.tree / "core"])
+            old_core, new_core = released[release.tree / "core"], current[ROOT / "core"]
+            compile_example(release, "valve", release.valve("current"), tidings=new_core)
+            compile_example(release, "valve", release.valve("released"), tidings=old_core)
+        if release == NINTH:
+            names = ["embassy_futures", "embedded_storage_async", "sequential_storage"]
+            libraries = {name: library_named(name, current) for name in names}
+            compile_example(release, "logger", release.logger, tidings=old_core, **libraries)
 
 
 def build(workspace: Path, *arguments: str) -> dict[Path, Path]:
@@ -100,12 +111,16 @@ def build(workspace: Path, *arguments: str) -> dict[Path, Path]:
     }
 
 
-def compile_valve(release: Release, crates: str, core: Path) -> None:
+def library_named(name: str, libraries: dict[Path, Path]) -> Path:
+    return next(file for file in libraries.values() if file.name.startswith(f"lib{name}-"))
+
+
+def compile_example(release: Release, name: str, output: Path, **libraries: Path) -> None:
     """Calls rustc itself, because cargo would compile the current core again for the mirror."""
-    source = release.tree / "core/examples/valve/main.rs"
-    libraries = [f"--extern=tidings={core}", f"-Ldependency={TARGET}/debug/deps"]
-    command = ["rustc", "--edition=2024", "--cap-lints=allow", *libraries, str(source)]
-    subprocess.run([*command, "-o", release.valve(crates)], cwd=ROOT, check=True)
+    source = release.tree / f"core/examples/{name}/main.rs"
+    flags = ["--edition=2024", "--cap-lints=allow", f"-Ldependency={TARGET}/debug/deps"]
+    flags += [f"--extern={crate}={file}" for crate, file in libraries.items()]
+    subprocess.run(["rustc", *flags, source, "-o", output], cwd=ROOT, check=True)
 
 
 def check_programs(releases: list[Release]) -> None:
