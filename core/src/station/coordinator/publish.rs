@@ -208,6 +208,10 @@ impl Station {
                 self.faults.add(ObjectFault::Duplicate);
                 return Err(self.dedup_full());
             }
+            Some(Lookup::Copy(0) | Lookup::Unforwarded(_, 0)) if self.is_awaited(input) => {
+                self.verify_copy(input)?;
+                None
+            }
             Some(Lookup::Unforwarded(entry, local)) if input.via == Via::Direct => {
                 return self.admit_copy(now, input, local + remote, Some(entry));
             }
@@ -296,6 +300,26 @@ impl Station {
         lookup.map_err(|fault| self.count_fault(fault).into())
     }
 
+    /// Whether a peer has forwarded a publication for subscribers that this station has now.
+    ///
+    /// The peer has answered `routed` on their account. If the original came before them, as when
+    /// an outbox sends it again, only this copy makes that answer true.
+    #[cold]
+    fn is_awaited(&self, input: &Submission<'_>) -> bool {
+        let copy = &input.publication;
+        let readers = || self.realms.subscribers(&copy.realm, copy.topic);
+        input.via == Via::Mesh && !copy.one && readers().is_some_and(|it| !it.is_empty())
+    }
+
+    /// A lookup compares only the hash or the signature, so the bytes of a copy may be forged.
+    fn verify_copy(&mut self, input: &Submission<'_>) -> Checked<()> {
+        if input.verified {
+            return Ok(());
+        }
+        let verified = self.verifier.verify(&input.publication);
+        verified.map_err(|fault| self.count_fault(fault).into())
+    }
+
     /// Passes a copy on to those whom the original could not reach.
     ///
     /// `unforwarded` is the entry of an original from a peer, which may not reach all other peers.
@@ -308,11 +332,8 @@ impl Station {
     ) -> Checked<Admitted> {
         let copy = &input.publication;
         let topic = input.topic.filter(|_| self.fallback.is_missed(copy));
-        // A lookup compares only the hash or the signature, so these bytes may be forged.
-        if (topic.is_some() || unforwarded.is_some()) && !input.verified {
-            self.verifier
-                .verify(copy)
-                .map_err(|fault| self.count_fault(fault))?;
+        if topic.is_some() || unforwarded.is_some() {
+            self.verify_copy(input)?;
         }
         self.faults.add(ObjectFault::Duplicate);
         if let Some(topic) = topic {
