@@ -207,10 +207,11 @@ impl Checker {
 
     /// Like [`read_journal`](Self::read_journal), for entries that may have been written at any
     /// time since the last call for their run.
-    pub fn read_late_journal(&mut self, journal: Journal, date_of: &dyn Fn(Now) -> WallMs) {
+    pub fn read_late_journal(&mut self, mut journal: Journal, date_of: &dyn Fn(Now) -> WallMs) {
         let Some(run) = journal.run else { return };
         self.inputs += 1;
         let earlier = core::mem::replace(&mut self.runs[run.0].read_at, self.inputs);
+        outboxes::date_by_signatures(&mut journal.entries);
         for (now, entry) in journal.entries {
             let at = Moment {
                 date: date_of(now),

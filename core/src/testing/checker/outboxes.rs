@@ -22,8 +22,8 @@ use alloc::vec::Vec;
 use super::facts::{FactId, Facts, Number};
 use super::{Checker, Moment, Run, SKEW_MS, Violation};
 use crate::collections::btree::{BTreeMap, BTreeSet};
-use crate::journal::{Fact, OutboxEvent};
-use crate::{NodeId, WallMs};
+use crate::journal::{Entry, Fact, OutboxEvent};
+use crate::{NodeId, Now, WallMs};
 
 /// An outbox that has lost a slot waits this long, so a longer lifetime counts only as far.
 const LONGEST_LIFE_MS: u64 = 10 * 60 * 1000 + SKEW_MS;
@@ -188,6 +188,27 @@ impl Outboxes {
     /// Why a run has not settled, if its outbox is the reason.
     pub(super) fn unsettled(&self, run: Run) -> Option<&'static str> {
         self.busy.contains(&run).then_some("the outbox has facts")
+    }
+}
+
+/// Gives each numbered fact the dates of its last signature in the same journal.
+///
+/// While a driver blocks, a reader can get a fact before the checker has the outbox's journal. With
+/// the date of its submission, that fact would count as a second one, which never arrives.
+pub(super) fn date_by_signatures(entries: &mut [(Now, Entry)]) {
+    let mut signed = BTreeMap::new();
+    for (_, entry) in entries.iter_mut().rev() {
+        match entry {
+            Entry::Outbox(OutboxEvent::Signed(key, fact)) => {
+                signed.entry(*key).or_insert_with(|| fact.clone());
+            }
+            Entry::Outbox(OutboxEvent::Numbered(key, fact)) => {
+                if let Some(signed) = signed.get(key) {
+                    fact.clone_from(signed);
+                }
+            }
+            _ => {}
+        }
     }
 }
 
