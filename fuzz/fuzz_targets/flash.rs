@@ -48,6 +48,7 @@ fuzz_target!(|data: &[u8]| {
         for reason in ["other_node", "other_version"] {
             assert!(!heard(reason) || verdict == Some(reason));
         }
+        assert!(!heard("ttl_passed") || verdict.is_none() && has_ttl(bytes));
         match verdict {
             Some(reason) if *key == 0 => assert!(heard(reason)),
             Some(reason) => assert!(reports.iter().all(|it| it.0 != *key || it.1 == reason)),
@@ -141,6 +142,10 @@ fn naive_verdict(key: u128, bytes: &[u8], head: &[u8]) -> Option<&'static str> {
         && (body[64..].get(..number(62, 2) as usize))
             .is_some_and(|it| str::from_utf8(it).is_ok_and(is_valid_topic));
     (!is_valid).then_some("damaged")
+}
+
+fn has_ttl(record: &[u8]) -> bool {
+    record[HEAD + 56..HEAD + 60] != [0xff; 4]
 }
 
 /// The target `cbor` checks this verdict.

@@ -2,6 +2,7 @@
 
 mod calls;
 mod controls;
+mod expiry;
 mod fixture;
 pub(crate) mod memory;
 mod outages;

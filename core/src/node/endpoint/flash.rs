@@ -9,8 +9,9 @@
 //!   full queue can still be sent.
 //!
 //! The oldest records, one for each slot, are in memory and under way. A fact costs three writes:
-//! its record, its signature and its removal. Payloads are stored unencrypted. The example `logger`
-//! has a store on the crate `sequential-storage`, and this one is in memory:
+//! its record, its signature and its removal. Payloads are stored unencrypted. The crate
+//! `tidings-embedded` has a store for NOR flash, behind its feature `store`, and this one is in
+//! memory:
 //!
 //! ```
 //! use std::collections::BTreeMap;
@@ -46,7 +47,7 @@
 //!             outbox.done();
 //!         }
 //!         Work::Stored(stored, _) if stored == id => break,
-//!         Work::Lost(_, why) | Work::Held(_, why) => eprintln!("{why}"),
+//!         Work::Lost(_, why) | Work::Held(_, why) | Work::Failing(why) => eprintln!("{why}"),
 //!         // A real driver stores the epoch first, and carries out the other steps too.
 //!         Work::Step(Step::Store(request)) => node.stored(request),
 //!         _ => {}
@@ -58,6 +59,7 @@
 
 // Nothing in `Endpoint` names this module, so a program without an outbox does not link it.
 
+mod ages;
 mod format;
 mod intake;
 #[cfg(feature = "testbed")]
@@ -76,9 +78,10 @@ use self::intake::Intake;
 use self::requests::{Asked, Requests};
 use self::sending::Sending;
 use self::slots::Slots;
-use self::why::Reason;
 pub use self::why::Why;
-use self::window::{Report, Window};
+use self::why::{Reason, Task};
+use self::window::{Readable, Report, Window};
+use super::epochs::Epochs;
 use super::waits::{FINISH, expect_waiting_calls};
 use super::{Endpoint, Error, Step};
 use crate::journal::record;
@@ -100,6 +103,10 @@ pub enum Work<'a> {
     /// Keys rise as long as the node's stored epoch does. If a request is repeated, the store may
     /// replace the record, or keep two whole copies.
     Append(u128, Vec<u8>),
+    /// A request, or the [store of an epoch](super::Store::Epoch), keeps failing. This comes with
+    /// each attempt from the sixth on, which is after 8 s. Nothing is lost, and the outbox goes on
+    /// trying, so only report it.
+    Failing(Why),
     /// The fact with this key cannot be sent for now, and the later facts of its topic may wait
     /// too. It stays in the store until it is accepted or you [discard](Outbox::discard) it.
     Held(u128, Why),
@@ -181,7 +188,7 @@ impl Outbox {
         record!(node.client_mut(), now, journal::opened(&values));
         Ok(Self {
             format,
-            intake: Intake::new(count),
+            intake: Intake::new(now.mono, count),
             window: Window::new(count),
             slots: Slots::new(now.mono, values),
             requests: Requests::default(),
@@ -196,6 +203,11 @@ impl Outbox {
     ///
     /// A time to live counts from now by the wall clock. So a fact that has one is
     /// [lost](Work::Lost) if you submit it before the clock is set.
+    ///
+    /// Without a link, the oldest facts expire too, which makes room for new ones. The wall clock
+    /// may then be wrong, so only the monotonic time counts, since this call or since the start of
+    /// a later run. Facts without a time to live keep their room, and if they fill the slots, the
+    /// facts behind them stay too.
     ///
     /// # Errors
     /// The request is invalid, too large for `max_len` or an anycast, or the node is finishing.
@@ -214,7 +226,7 @@ impl Outbox {
         if self.requests.is_full() {
             return Err(Error::Refused(Refusal::WouldBlock));
         }
-        self.intake.push(record).map_err(Error::Refused)
+        self.intake.push(now.mono, record).map_err(Error::Refused)
     }
 
     /// Whether no fact is left, of this run or an earlier one. It is false until the outbox has
@@ -230,7 +242,7 @@ impl Outbox {
     ///
     /// Returns false, and does nothing, if no fact with this key is held.
     pub fn discard(&mut self, key: u128) -> bool {
-        self.sending.handle_new_rows();
+        self.sending.handle_new_records();
         self.window.discard(key)
     }
 }
@@ -255,11 +267,7 @@ impl Outbox {
                 );
                 return work;
             }
-            // The sender runs only while the store has all of its changes. So no fact is sent
-            // before its signature is stored.
-            let may_send = self.is_started && self.slots.may_sign() && !self.is_removing();
-            let (window, slots) = (&mut self.window, &mut self.slots);
-            if !may_send || !self.sending.advance(node.client_mut(), now, window, slots) {
+            if !self.is_started || !self.advance_records(node.client_mut(), now) {
                 break;
             }
         }
@@ -293,7 +301,7 @@ impl Outbox {
     }
 
     /// Reports that the queue has no room for an `Append`. It comes again after the next `Remove`,
-    /// or after a minute.
+    /// or after a pause, which grows from one minute to five.
     pub fn full(&mut self, now: Now) {
         self.requests.handle_full(now.mono);
         // A store may free the pages of torn records only when it reads them.
@@ -301,7 +309,7 @@ impl Outbox {
     }
 
     /// Reports that a request has failed, or may have. It comes again after a pause, which grows
-    /// from 250 ms to a minute.
+    /// from 250 ms to five minutes. [`Work::Failing`] reports one that keeps failing.
     pub fn failed(&mut self, now: Now) {
         self.requests.handle_failure(now.mono);
     }
@@ -309,6 +317,12 @@ impl Outbox {
     fn poll_report(&mut self) -> Option<Work<'static>> {
         if let Some((id, key)) = self.intake.take_stored() {
             return Some(Work::Stored(id, key));
+        }
+        if let Some(task) = self.requests.take_failing() {
+            if task == Task::Put {
+                self.sending.handle_failing_put();
+            }
+            return Some(Work::Failing(Why::store_failed(task)));
         }
         Some(match self.window.poll_report()? {
             Report::Held(key, why) => Work::Held(key, why),
@@ -322,7 +336,7 @@ impl Outbox {
             return None;
         }
         if self.is_started {
-            self.intake.number(&mut node.links, now);
+            self.number_next_fact(node, now);
         }
         let may_append = self.slots.are_prepared() && self.requests.may_append(now.mono);
         let (asked, work) = if may_append && let Some((key, record)) = self.intake.numbered() {
@@ -349,6 +363,40 @@ impl Outbox {
         Some(work)
     }
 
+    /// Numbers the oldest fact, or else has the endpoint ask its driver to store an epoch.
+    fn number_next_fact(&mut self, node: &mut Endpoint, now: Now) {
+        let Some(epoch) = self.intake.number(node.client_mut(), now) else {
+            return self.requests.handle_epoch();
+        };
+        if node.links.epochs == Epochs::Idle && self.requests.try_epoch(now.mono) {
+            node.links.want_epoch(now, epoch);
+        }
+    }
+
+    /// Takes one step in sending the loaded records or in expiring them. Returns false if there is
+    /// none to take.
+    fn advance_records(&mut self, client: &mut Client, now: Now) -> bool {
+        if !self.slots.is_quiet() {
+            // The sender runs only while the store has all of its changes. So no fact is sent
+            // before its signature is stored.
+            if !self.slots.may_sign() || self.is_removing() {
+                return false;
+            }
+            if (self.sending).advance(client, now, &mut self.window, &mut self.slots) {
+                return true;
+            }
+            // With a link, the sender itself gives up the records that have expired.
+            if self.sending.has_link() {
+                return false;
+            }
+        }
+        let has_expired = self.window.expire(now.mono);
+        if has_expired {
+            self.sending.handle_new_records();
+        }
+        has_expired
+    }
+
     fn advance_quiet(&mut self, client: &Client, now: Now) {
         // An open `Put` has the slot's present value, so that must not change.
         if self.is_started && self.slots.is_quiet() && !self.requests.is_open() {
@@ -372,7 +420,8 @@ impl Outbox {
         let own = [
             self.sending.deadline(now.mono),
             self.slots.deadline(now),
-            Some(self.intake.deadline()),
+            // An expiry is worth waking for only if a new fact needs the room.
+            (self.window.next_expiry()).filter(|_| self.requests.is_full()),
         ];
         let deadlines = own.into_iter().flatten().chain(self.requests.deadlines());
         wait.deadline = (deadlines.filter(|at| *at > now.mono)).fold(wait.deadline, Instant::min);
@@ -409,11 +458,13 @@ impl Outbox {
             }
         }
         match decoded {
-            Ok((checksum, mut record)) => {
-                record.row.signatures = self.slots.signatures_of(checksum);
+            Ok((checksum, record)) => {
+                let signatures = self.slots.signatures_of(checksum);
+                let expires_at = self.intake.take_expiry(key, &record);
                 let hold = (!self.format.fits(&record)).then_some(Reason::BeyondMaxLen);
-                self.window.add(key, checksum, record, hold);
-                self.sending.handle_new_rows();
+                let readable = Readable::new(checksum, record, signatures, expires_at);
+                self.window.add(key, readable, hold);
+                self.sending.handle_new_records();
             }
             Err(fault) => self.window.add_unreadable(key, fault),
         }

@@ -19,7 +19,7 @@ pub(crate) struct Memory {
     pub(crate) capacity: usize,
     /// How many writes were asked for, including those of epochs.
     pub(crate) writes: usize,
-    /// Whether every write of a record or a slot fails.
+    /// Whether every write fails.
     pub(crate) is_broken: bool,
     faults: Faults,
 }
@@ -35,15 +35,19 @@ impl Memory {
         }
     }
 
+    fn interrupt(&mut self, len: usize) -> Option<usize> {
+        (self.faults.interrupt(len)).or_else(|| self.is_broken.then_some(0))
+    }
+
     /// Returns whether the request has succeeded.
     fn write(&mut self, request: Work<'_>) -> bool {
         self.writes += 1;
-        let Content { records, slots, .. } = &mut self.content;
         let len = match &request {
             Work::Append(_, bytes) | Work::Put(_, bytes) => bytes.len(),
             _ => 1,
         };
-        let interrupted = (self.faults.interrupt(len)).or_else(|| self.is_broken.then_some(0));
+        let interrupted = self.interrupt(len);
+        let Content { records, slots, .. } = &mut self.content;
         match (request, interrupted.unwrap_or(len)) {
             (_, 0) => {}
             (Work::Append(key, bytes), len) => {
@@ -72,7 +76,7 @@ impl Flash for Memory {
 
     fn store_epoch(&mut self, bound: u64) -> bool {
         self.writes += 1;
-        let interrupted = self.faults.interrupt(1);
+        let interrupted = self.interrupt(1);
         if interrupted != Some(0) {
             self.content.epoch = bound;
         }

@@ -72,6 +72,8 @@ pub(crate) struct Firmware {
     pub(crate) boots_in_1970: bool,
     /// How long the flash takes for each request.
     pub(crate) latency: Duration,
+    /// Whether the device stands still for that time, instead of polling on.
+    pub(crate) blocks: bool,
     /// Replaces the settings from the bed, which then neither watches the device nor checks it.
     pub(crate) settings: Option<fn() -> Settings>,
 }
@@ -102,6 +104,7 @@ pub(crate) struct Site<F = Memory> {
     pub(crate) stored: BTreeMap<u32, u128>,
     pub(crate) held: Vec<(u128, Why)>,
     pub(crate) lost: Vec<(u128, Why)>,
+    pub(crate) failing: Vec<Why>,
 }
 
 impl Site {
@@ -135,6 +138,7 @@ impl<F: Flash> Site<F> {
                 max_len: 1024,
                 boots_in_1970: false,
                 latency: Duration::ZERO,
+                blocks: false,
                 settings: None,
             },
             flash,
@@ -144,6 +148,7 @@ impl<F: Flash> Site<F> {
             stored: BTreeMap::new(),
             held: Vec::new(),
             lost: Vec::new(),
+            failing: Vec::new(),
         }
     }
 
@@ -307,6 +312,7 @@ impl<F: Flash> Site<F> {
                     }
                     Work::Held(key, why) => self.held.push((key, why)),
                     Work::Lost(key, why) => self.lost.push((key, why)),
+                    Work::Failing(why) => self.failing.push(why),
                     Work::Step(Step::Store(request @ Store::Epoch(block))) => {
                         match self.flash.store_epoch(block.bound()) {
                             true => run.node.stored(request),
@@ -344,6 +350,9 @@ impl<F: Flash> Site<F> {
         let earlier =
             (run.request).replace((now.mono.saturating_add(self.firmware.latency), request));
         assert!(earlier.is_none(), "two requests are open");
+        if self.firmware.blocks {
+            bed.run_for(self.firmware.latency);
+        }
         None
     }
 

@@ -1,7 +1,7 @@
-//! What a fact costs the flash, also while it is refused.
+//! What a fact costs the flash, also while it is refused or the store fails.
 
 use tidings::testbed::Setup;
-use tidings::{AccessRules, Admission, RealmId, StationLimits};
+use tidings::{AccessRules, Admission, Duration, RealmId, StationLimits};
 
 use super::memory::Memory;
 use super::site::{HOUR, MINUTE, SECOND, Site, TOPIC};
@@ -110,17 +110,66 @@ fn a_fact_that_is_too_large_for_its_station_stays_for_a_later_run() {
     assert_eq!((site.flash.content.records.len(), site.lost.len()), (1, 0));
 }
 
+/// Breaks the flash of a device that is about to write, and mends it after 70 minutes.
+fn assert_failure_is_reported_and_slows_down(mut site: Site, task: &str) {
+    site.flash.is_broken = true;
+    site.run_for(7 * SECOND);
+    assert_eq!(site.failing, []);
+    site.run_for(MINUTE);
+    let why = &site.failing[0];
+    assert_eq!((why.reason(), why.topic()), ("store_failed", None));
+    assert!(why.to_string().contains(task), "{why}");
+
+    site.run_for(9 * MINUTE);
+    let (writes, reports) = (site.flash.writes, site.failing.len());
+    site.run_for(HOUR);
+    assert_eq!(site.flash.writes - writes, 12);
+    assert_eq!(site.failing.len() - reports, 12);
+    site.flash.is_broken = false;
+    site.assert_all_arrive();
+    assert_eq!((site.arrivals(), site.reasons()), (vec![1, 2], vec![]));
+    assert_eq!(
+        site.failing.len() - reports,
+        usize::from(task == "write the epoch") + 12
+    );
+}
+
 #[test]
-fn a_store_that_keeps_failing_is_asked_once_a_minute() {
+fn an_append_that_keeps_failing_is_reported_and_tried_12_times_an_hour() {
     let mut site = Site::new();
     site.produce(1);
     site.submit(TOPIC, None).unwrap();
-    site.flash.is_broken = true;
-    site.run_for(10 * MINUTE);
-    let before = site.flash.writes;
-    site.run_for(10 * MINUTE);
-    assert_eq!(site.flash.writes - before, 10);
-    site.flash.is_broken = false;
+    assert_failure_is_reported_and_slows_down(site, "append a record");
+}
+
+#[test]
+fn a_put_that_keeps_failing_is_reported_and_tried_12_times_an_hour() {
+    let mut site = Site::new();
+    site.produce(1);
+    site.firmware.latency = SECOND / 10;
+    site.submit(TOPIC, None).unwrap();
+    assert!(site.run_until(SECOND, |site| site.stored.len() == 2));
+    site.firmware.latency = Duration::ZERO;
+    assert_failure_is_reported_and_slows_down(site, "write a slot");
+}
+
+#[test]
+fn an_epoch_that_cannot_be_stored_is_reported_and_tried_12_times_an_hour() {
+    let mut site = Site::new();
+    site.produce(1);
+    site.cut_power(SECOND);
+    site.submit(TOPIC, None).unwrap();
+    assert_failure_is_reported_and_slows_down(site, "write the epoch");
+}
+
+#[test]
+fn a_full_queue_is_no_failure() {
+    let mut site = Site::new();
+    site.flash.capacity = 2;
+    site.bed.cut(site.device);
+    site.produce(3);
+    site.run_for(20 * MINUTE);
+    site.bed.restore(site.device);
     site.assert_all_arrive();
-    assert_eq!(site.arrivals(), [1, 2]);
+    assert_eq!((site.arrivals(), site.failing), (vec![1, 2, 3], vec![]));
 }

@@ -30,6 +30,7 @@ fn play(seed: u64, has_ttls: bool) -> Site {
     site.firmware.slots = choose(&mut site, &[1, 2, 4, 8]);
     site.firmware.boots_in_1970 = choose(&mut site, &[false, false, true]);
     site.firmware.latency = Duration::from_millis(choose(&mut site, &[0, 0, 5, 200]));
+    site.firmware.blocks = seed % 3 == 2;
     site.flash.capacity = choose(&mut site, &[3, 12, usize::MAX]);
     // Every run has something to check.
     site.produce(1);

@@ -28,7 +28,7 @@ use bytes::Bytes;
 use sha2::{Digest, Sha256};
 
 use crate::crypto::Profile;
-use crate::outbox::{KEPT_SIGNATURES, Row, Signature};
+use crate::outbox::{KEPT_SIGNATURES, Signature};
 use crate::wire::{Body, Draft, NUMBER_LIMIT};
 use crate::{Client, Duration, NodeId, Publish, RealmId, Refusal, WallMs};
 
@@ -45,18 +45,24 @@ const SLOT_OVERHEAD: usize =
 
 pub(super) type Checksum = [u8; 8];
 
-/// A stored fact.
+/// The stored form of a fact.
 #[derive(Debug)]
 pub(super) struct Record {
     pub(super) realm: RealmId,
     pub(super) topic: String,
-    pub(super) row: Row,
+    pub(super) epoch: u64,
+    pub(super) seq: u64,
+    pub(super) stored_at: WallMs,
+    pub(super) ttl_ms: Option<u32>,
+    /// The length of the topic's prefix that names the group which must seal it, or 0.
+    pub(super) group_len: u16,
+    pub(super) payload: Bytes,
 }
 
 impl Record {
     pub(super) fn request(&self) -> Publish {
-        let mut request = Publish::raw(self.realm, &*self.topic, self.row.payload.clone());
-        request.ttl = self.row.ttl_ms.map(|ms| Duration::from_millis(ms.into()));
+        let mut request = Publish::raw(self.realm, &*self.topic, self.payload.clone());
+        request.ttl = self.ttl_ms.map(|ms| Duration::from_millis(ms.into()));
         request
     }
 }
@@ -108,7 +114,7 @@ impl Format {
 
     /// The error has the longest payload that this topic could take.
     pub(super) fn check_len(&self, record: &Record) -> Result<(), Refusal> {
-        let (row, most) = (&record.row, NUMBER_LIMIT - 1);
+        let most = NUMBER_LIMIT - 1;
         let longest = Draft {
             realm: record.realm,
             topic: &record.topic,
@@ -116,9 +122,9 @@ impl Format {
             epoch: Some(most),
             seq: most,
             published_at: WallMs::new(most),
-            ttl_ms: row.ttl_ms,
+            ttl_ms: record.ttl_ms,
             one: false,
-            body: Body::Payload(&row.payload),
+            body: Body::Payload(&record.payload),
         };
         // The group may have been joined since the fact was stored, so allow for a seal. The object
         // has the realm, the topic and the payload, so the slot is longer than the record.
@@ -126,23 +132,23 @@ impl Format {
         if slot_len <= self.max_len {
             return Ok(());
         }
-        let limit = row.payload.len().saturating_sub(slot_len - self.max_len) as u32;
+        let limit = record.payload.len().saturating_sub(slot_len - self.max_len) as u32;
         Err(Refusal::TooLarge { limit })
     }
 
     pub(super) fn encode_record(&self, key: u128, record: &Record) -> Vec<u8> {
-        let (row, topic) = (&record.row, record.topic.as_bytes());
-        let mut bytes = self.begin(RECORD_OVERHEAD + topic.len() + row.payload.len());
+        let topic = record.topic.as_bytes();
+        let mut bytes = self.begin(RECORD_OVERHEAD + topic.len() + record.payload.len());
         let fields: [&[u8]; _] = [
             record.realm.as_bytes(),
-            &row.epoch.to_be_bytes(),
-            &row.seq.to_be_bytes(),
-            &row.stored_at.as_millis().to_be_bytes(),
-            &row.ttl_ms.unwrap_or(NO_TTL).to_be_bytes(),
-            &row.group_len.to_be_bytes(),
+            &record.epoch.to_be_bytes(),
+            &record.seq.to_be_bytes(),
+            &record.stored_at.as_millis().to_be_bytes(),
+            &record.ttl_ms.unwrap_or(NO_TTL).to_be_bytes(),
+            &record.group_len.to_be_bytes(),
             &(topic.len() as u16).to_be_bytes(),
             topic,
-            &row.payload,
+            &record.payload,
         ];
         for field in fields {
             bytes.extend_from_slice(field);
@@ -238,15 +244,12 @@ fn parse_record(mut body: Reader<'_>) -> Option<Record> {
     let record = Record {
         realm,
         topic: str::from_utf8(topic).ok()?.into(),
-        row: Row {
-            epoch,
-            seq,
-            stored_at,
-            ttl_ms,
-            group_len,
-            payload: Bytes::copy_from_slice(payload),
-            signatures: Vec::new(),
-        },
+        epoch,
+        seq,
+        stored_at,
+        ttl_ms,
+        group_len,
+        payload: Bytes::copy_from_slice(payload),
     };
     record.request().check().is_ok().then_some(record)
 }

@@ -9,12 +9,9 @@ use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::ages::Ages;
 use super::format::Record;
-use super::requests::Backoff;
-use crate::endpoint::epochs::Epochs;
-use crate::endpoint::links::Links;
-use crate::outbox::{self, Row};
-use crate::{Client, Instant, Now, Publish, RealmId, Refusal};
+use crate::{Client, Instant, Now, Publish, RealmId, Refusal, outbox};
 
 /// Beyond this many topics in a run, the one that was used least recently starts a new epoch.
 const MAX_TOPICS: usize = 32;
@@ -26,7 +23,8 @@ pub struct FactId(u64);
 
 #[derive(Debug)]
 pub(super) struct Intake {
-    waiting: VecDeque<Record>,
+    /// Each with the time of its submission.
+    waiting: VecDeque<(Record, Instant)>,
     capacity: usize,
     /// The id of the first waiting fact.
     first_id: u64,
@@ -36,8 +34,8 @@ pub(super) struct Intake {
     last_key: u128,
     /// The most recently used one comes last.
     sequences: Vec<Sequence>,
-    /// Paces the requests for an epoch while the driver cannot store it.
-    epoch_backoff: Backoff,
+    /// Those of the numbered facts that have a time to live.
+    ages: Ages,
     /// Why no epoch can be had, if waiting does not help.
     refusal: Option<Refusal>,
     /// The fact whose `Work::Stored` is due.
@@ -55,21 +53,20 @@ struct Sequence {
 /// Checks a request, and returns its record, which has no number yet.
 pub(super) fn admit(client: &Client, now: Now, request: Publish) -> Result<Record, Refusal> {
     let request = request.covering_group();
-    let row = Row {
+    Ok(Record {
         epoch: 0,
         seq: 0,
         stored_at: now.wall,
         group_len: outbox::admit(client, &request)?.group_len,
         ttl_ms: outbox::ttl_left_ms(&request, now)?,
         payload: request.payload,
-        signatures: Vec::new(),
-    };
-    let (realm, topic) = (request.realm, request.topic);
-    Ok(Record { realm, topic, row })
+        realm: request.realm,
+        topic: request.topic,
+    })
 }
 
 impl Intake {
-    pub(super) fn new(capacity: usize) -> Self {
+    pub(super) fn new(now: Instant, capacity: usize) -> Self {
         Self {
             waiting: VecDeque::new(),
             capacity,
@@ -77,18 +74,18 @@ impl Intake {
             is_numbered: false,
             last_key: 0,
             sequences: Vec::new(),
-            epoch_backoff: Backoff::default(),
+            ages: Ages::new(now),
             refusal: None,
             stored: None,
         }
     }
 
-    pub(super) fn push(&mut self, record: Record) -> Result<FactId, Refusal> {
+    pub(super) fn push(&mut self, now: Instant, record: Record) -> Result<FactId, Refusal> {
         if self.waiting.len() >= self.capacity {
             return Err(self.refusal.unwrap_or(Refusal::WouldBlock));
         }
         let id = FactId(self.first_id + self.waiting.len() as u64);
-        self.waiting.push_back(record);
+        self.waiting.push_back((record, now));
         Ok(id)
     }
 
@@ -96,18 +93,15 @@ impl Intake {
         self.waiting.is_empty()
     }
 
-    /// Numbers the oldest fact, or else has the endpoint ask its driver to store an epoch.
-    pub(super) fn number(&mut self, links: &mut Links, now: Now) {
-        let Some(record) = self.waiting.front_mut().filter(|_| !self.is_numbered) else {
-            return;
-        };
+    /// Numbers the oldest fact. Returns an epoch if the driver must store that first.
+    pub(super) fn number(&mut self, client: &mut Client, now: Now) -> Option<u64> {
+        let (record, submitted_at) = self.waiting.front_mut().filter(|_| !self.is_numbered)?;
         let is_its = |it: &Sequence| it.realm == record.realm && it.topic == record.topic;
         let mut sequence = match self.sequences.iter().position(is_its) {
             Some(at) => self.sequences.remove(at),
-            None => match outbox::new_epoch(links.pump.client_mut(), now, 0) {
+            None => match outbox::new_epoch(client, now, 0) {
                 Ok(epoch) => {
                     (self.last_key, self.refusal) = (u128::from(epoch) << 64, None);
-                    self.epoch_backoff = Backoff::default();
                     Sequence {
                         realm: record.realm,
                         topic: record.topic.clone(),
@@ -115,32 +109,29 @@ impl Intake {
                         last: 0,
                     }
                 }
-                Err(refusal) => return self.handle_no_epoch(links, now, refusal),
+                Err(Refusal::EpochNotKept { epoch }) => return Some(epoch),
+                Err(refusal) => {
+                    self.refusal = Some(refusal);
+                    return None;
+                }
             },
         };
         sequence.last += 1;
-        (record.row.epoch, record.row.seq) = (sequence.epoch, sequence.last);
+        (record.epoch, record.seq) = (sequence.epoch, sequence.last);
         (self.last_key, self.is_numbered) = (self.last_key + 1, true);
+        if record.ttl_ms.is_some() {
+            self.ages.add(self.last_key, *submitted_at);
+        }
         if self.sequences.len() == MAX_TOPICS {
             self.sequences.remove(0);
         }
         self.sequences.push(sequence);
-    }
-
-    fn handle_no_epoch(&mut self, links: &mut Links, now: Now, refusal: Refusal) {
-        let Refusal::EpochNotKept { epoch } = refusal else {
-            self.refusal = Some(refusal);
-            return;
-        };
-        if links.epochs == Epochs::Idle && self.epoch_backoff.until <= now.mono {
-            links.want_epoch(now, epoch);
-            self.epoch_backoff.pause(now.mono);
-        }
+        None
     }
 
     /// The fact to append, and its key.
     pub(super) fn numbered(&self) -> Option<(u128, &Record)> {
-        let record = self.waiting.front().filter(|_| self.is_numbered)?;
+        let (record, _) = self.waiting.front().filter(|_| self.is_numbered)?;
         Some((self.last_key, record))
     }
 
@@ -154,8 +145,9 @@ impl Intake {
         self.stored.take()
     }
 
-    /// When `number` may ask for an epoch again. That can be in the past.
-    pub(super) fn deadline(&self) -> Instant {
-        self.epoch_backoff.until
+    /// A time by which a record that was just loaded has certainly expired, if it ever does.
+    pub(super) fn take_expiry(&mut self, key: u128, record: &Record) -> Option<Instant> {
+        let ttl_ms = record.ttl_ms?;
+        Some(self.ages.take(key).saturating_add_millis(ttl_ms.into()))
     }
 }

@@ -13,7 +13,7 @@ pub(super) fn opened(slots: &[Result<SlotValue, Unreadable>]) -> Entry {
     Entry::Outbox(OutboxEvent::Opened { has_slots })
 }
 
-/// Records the signatures that `commit` is about to take from their facts.
+/// Records the signatures that `commit` is about to take from their records.
 pub(super) fn record_withdrawals(
     client: &mut Client,
     now: Now,
@@ -21,12 +21,12 @@ pub(super) fn record_withdrawals(
     window: &mut Window,
 ) {
     for (&(queue, index), kept) in &commit.signatures {
-        let Some(entry) = window.row_mut(queue, index) else {
+        let Some(loaded) = window.queued_mut(queue, index) else {
             continue;
         };
-        let earlier = entry.fact.iter().flat_map(|it| &it.record.row.signatures);
+        let earlier = loaded.readable.iter().flat_map(|it| &it.signatures);
         for signature in earlier.filter(|it| !kept.contains(it)) {
-            let event = OutboxEvent::Withdrawn(entry.key, signature.published_at);
+            let event = OutboxEvent::Withdrawn(loaded.key, signature.published_at);
             record!(client, now, Entry::Outbox(event));
         }
     }
@@ -53,7 +53,7 @@ impl Outbox {
             }
             Work::Remove(key) => self.window.event_of_removal(key)?,
             Work::Stored(_, key) => OutboxEvent::Stored(key),
-            Work::Held(..) | Work::Next(_) | Work::Step(_) => return None,
+            Work::Failing(_) | Work::Held(..) | Work::Next(_) | Work::Step(_) => return None,
         }))
     }
 
@@ -63,18 +63,18 @@ impl Outbox {
     }
 }
 
-fn describe(publisher: NodeId, Record { realm, topic, row }: &Record) -> Fact {
+fn describe(publisher: NodeId, record: &Record) -> Fact {
     Fact {
-        realm: *realm,
+        realm: record.realm,
         of: SequenceId {
             publisher,
-            topic: topic.clone(),
-            epoch: row.epoch,
+            topic: record.topic.clone(),
+            epoch: record.epoch,
         },
-        seq: row.seq,
-        date: row.stored_at,
-        ttl_ms: row.ttl_ms.map(u64::from),
+        seq: record.seq,
+        date: record.stored_at,
+        ttl_ms: record.ttl_ms.map(u64::from),
         is_anycast: false,
-        payload: Fact::digest(&row.payload),
+        payload: Fact::digest(&record.payload),
     }
 }

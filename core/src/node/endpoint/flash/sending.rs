@@ -1,10 +1,12 @@
-//! Links the outbox to the `Sender`, which has the rules for signing, resending and retrying.
+//! Links the outbox to the `Sender`, which has the rules for signing, resending and retrying. Its
+//! word for a record is *row*.
 //!
 //! The window and the slots are in memory, so each request of the sender gets its answer at once,
 //! and none fails. The outbox writes the changes to the store before it runs the sender again.
 //!
-//! Each new signature costs a write. So the sender gets one row at a time, which keeps a batch's
-//! proofs out of the slots, and its attempts at a refused fact slow down further than on a disk.
+//! Each new signature costs a write. So the sender gets one record at a time, which keeps a
+//! batch's proofs out of the slots, and its attempts at a refused fact slow down further than on a
+//! disk.
 
 use alloc::sync::Arc;
 use alloc::task::Wake;
@@ -13,22 +15,25 @@ use core::sync::atomic::AtomicBool;
 use core::sync::atomic::Ordering::Relaxed;
 use core::task::Waker;
 
+use super::requests::LONGEST_PAUSE;
 use super::slots::Slots;
 use super::why::Reason;
-use super::window::Window;
-use crate::outbox::{Answer, Commit, Load, Queue, QueueId, Request, Sender, Signature};
+use super::window::{Readable, Window};
+use crate::outbox::{Answer, Cause, Commit, Load, Queue, QueueId, Request, Row, Sender, Signature};
 use crate::{Client, Duration, Instant, Now};
 
 /// The pause after each refusal of a new signature, in seconds. The last one repeats. The first
 /// attempts keep the sender's own pace, so that they come before a reader gives up a missing
 /// number.
-const SILENCES_S: [u64; 6] = [0, 0, 8, 30, 120, 300];
+const SILENCES_S: [u64; 6] = [0, 0, 8, 30, 120, LONGEST_PAUSE.as_secs()];
 /// A driver takes a deadline that is not in the future for a mistake.
 const SOON: Duration = Duration::from_millis(1);
 
 #[derive(Debug)]
 pub(super) struct Sending {
     sender: Sender,
+    /// Whether the sender's last commit has waited for a failing store.
+    was_stalled: bool,
     news: Arc<News>,
 }
 
@@ -46,12 +51,22 @@ impl Sending {
     pub(super) fn new(now: Now) -> Self {
         Self {
             sender: Sender::new(now),
+            was_stalled: false,
             news: Arc::default(),
         }
     }
 
-    pub(super) fn handle_new_rows(&mut self) {
+    pub(super) fn handle_new_records(&mut self) {
         self.sender.handle_stored();
+    }
+
+    pub(super) fn handle_failing_put(&mut self) {
+        self.was_stalled = true;
+    }
+
+    /// Whether there was a link at the last `advance`.
+    pub(super) fn has_link(&self) -> bool {
+        self.sender.has_link()
     }
 
     /// Runs the sender, and serves one request. Returns false if it has none.
@@ -86,27 +101,30 @@ impl Sending {
         true
     }
 
-    fn apply(&self, commit: Commit, now: Now, window: &mut Window, slots: &mut Slots) {
+    fn apply(&mut self, commit: Commit, now: Now, window: &mut Window, slots: &mut Slots) {
         for (place, signatures) in commit.signatures {
             self.replace_signatures(place, signatures, now, window, slots);
         }
-        for row in commit.set_aside {
-            if let Some(entry) = window.row_mut(row.queue, row.index) {
-                entry.set_aside(row.reason);
+        for aside in commit.set_aside {
+            if let Some(loaded) = window.queued_mut(aside.queue, aside.index) {
+                loaded.set_aside(aside.reason);
             }
         }
         for (queue, end) in commit.removed {
             window.handle_accepted(queue, end);
         }
+        // A signature that has expired on its way into the store is not the stations' fault.
+        let was_stalled = core::mem::take(&mut self.was_stalled);
         for held in commit.held {
-            let Some(entry) = window.oldest_mut(held.queue) else {
+            let is_excused = was_stalled && held.cause == Cause::Unanswered;
+            let Some(loaded) = window.oldest_mut(held.queue).filter(|_| !is_excused) else {
                 continue;
             };
-            entry.hold(Reason::Delayed(held.cause));
+            loaded.hold(Reason::Delayed(held.cause));
             let silence = u64::try_from(held.silent_until.since(now.wall)).unwrap_or(0);
-            if let Some(fact) = &mut entry.fact {
+            if let Some(readable) = &mut loaded.readable {
                 let until = now.mono.saturating_add(Duration::from_millis(silence));
-                fact.silent_until = fact.silent_until.max(until);
+                readable.silent_until = readable.silent_until.max(until);
             }
         }
     }
@@ -119,22 +137,25 @@ impl Sending {
         window: &mut Window,
         slots: &mut Slots,
     ) {
-        let Some(fact) = window.row_mut(queue, index).and_then(|it| it.fact.as_mut()) else {
+        let Some(readable) = window
+            .queued_mut(queue, index)
+            .and_then(|it| it.readable.as_mut())
+        else {
             return;
         };
-        let earlier = core::mem::replace(&mut fact.record.row.signatures, signatures.clone());
+        let earlier = core::mem::replace(&mut readable.signatures, signatures.clone());
         if signatures
             .last()
             .is_some_and(|last| !earlier.contains(last))
         {
-            let checksum = fact.checksum;
+            let checksum = readable.checksum;
             slots.put(checksum, signatures, |it| window.find(it).is_some());
         } else if self.sender.has_link() {
-            // The row forgets a signature that no station has taken. The slot may keep that one,
-            // which saves a write.
-            let silence = SILENCES_S[fact.refusals.min(SILENCES_S.len() - 1)];
-            fact.silent_until = now.mono.saturating_add(Duration::from_secs(silence));
-            fact.refusals = fact.refusals.saturating_add(1);
+            // The record forgets a signature that no station has taken. The slot may keep that
+            // one, which saves a write.
+            let silence = SILENCES_S[readable.refusals.min(SILENCES_S.len() - 1)];
+            readable.silent_until = now.mono.saturating_add(Duration::from_secs(silence));
+            readable.refusals = readable.refusals.saturating_add(1);
         }
     }
 
@@ -154,21 +175,33 @@ impl Sending {
 
 fn find(window: &Window, now: Now, from: QueueId) -> Option<Queue> {
     let id = window.queues().filter(|id| *id >= from).min()?;
-    let mut rows = window.sendable(id);
-    let (start, first) = rows.next()?;
+    let mut records = window.sendable(id);
+    let (start, first) = records.next()?;
     let silence = first.silent_until.saturating_since(now.mono);
     Some(Queue {
         id,
         realm: first.record.realm,
         topic: first.record.topic.clone(),
-        rows: start..start + 1 + rows.count() as u64,
+        rows: start..start + 1 + records.count() as u64,
         silent_until: now.wall.saturating_add(silence.as_millis() as u64),
     })
 }
 
 fn load_one(window: &Window, load: &Load) -> Answer {
-    let mut rows = window.sendable(load.queue);
-    let found = rows.find(|(index, _)| *index == load.rows.start);
-    let row = found.map(|(_, fact)| Some(fact.record.row.clone()));
-    Answer::Loaded(Vec::from_iter(row))
+    let mut records = window.sendable(load.queue);
+    let found = records.find(|(index, _)| *index == load.rows.start);
+    Answer::Loaded(Vec::from_iter(found.map(|(_, it)| Some(to_row(it)))))
+}
+
+fn to_row(readable: &Readable) -> Row {
+    let record = &readable.record;
+    Row {
+        epoch: record.epoch,
+        seq: record.seq,
+        stored_at: record.stored_at,
+        ttl_ms: record.ttl_ms,
+        group_len: record.group_len,
+        payload: record.payload.clone(),
+        signatures: readable.signatures.clone(),
+    }
 }

@@ -1,4 +1,4 @@
-//! `Why`, which tells an application why its outbox holds a fact or has lost one.
+//! `Why`, which tells an application why its outbox holds a fact, has lost one, or cannot store.
 
 use alloc::string::String;
 use core::fmt;
@@ -6,8 +6,8 @@ use core::fmt;
 use crate::Refusal;
 use crate::outbox::{Cause, Unsendable};
 
-/// Why a fact is [held](super::Work::Held) or [lost](super::Work::Lost). `Display` writes a text
-/// with the topic and the next step.
+/// Why a fact is [held](super::Work::Held) or [lost](super::Work::Lost), or how the store is
+/// [failing](super::Work::Failing). `Display` writes a text with the topic and the next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Why {
     pub(super) topic: Option<String>,
@@ -23,16 +23,35 @@ pub(super) enum Reason {
     OtherNode,
     OtherVersion,
     SlotLost,
+    StoreFailed(Task),
     Unsendable(Unsendable),
 }
 
+/// Something that a store is asked to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Task {
+    Append,
+    Epoch,
+    Next,
+    Put,
+    Remove,
+}
+
 impl Why {
-    /// The fact's topic, or `None` if this node cannot read its record.
+    pub(super) fn store_failed(task: Task) -> Self {
+        Self {
+            topic: None,
+            reason: Reason::StoreFailed(task),
+            is_blocking: false,
+        }
+    }
+
+    /// The fact's topic, or `None` if this node cannot read its record or the store is failing.
     pub fn topic(&self) -> Option<&str> {
         self.topic.as_deref()
     }
 
-    /// A short code. Later releases may add others.
+    /// A short code. `tidings explain` knows each of them, and later releases may add others.
     ///
     /// | Code | The fact |
     /// |---|---|
@@ -42,6 +61,7 @@ impl Why {
     /// | `expiring`, `slot_lost` | waits until an earlier signature has expired |
     /// | `no_subscriber`, `unanswered`, `cut` | was sent, and is tried again |
     /// | `no_group`, `wrong_clock`, `cannot_sign` | cannot be sealed or signed, and is tried again |
+    /// | `store_failed` | is none in particular, because the store keeps failing |
     /// | The code of a refusal by a station or a distributor, such as `not_permitted` | is tried again |
     pub fn reason(&self) -> &'static str {
         match self.reason {
@@ -50,6 +70,7 @@ impl Why {
             Reason::OtherNode => "other_node",
             Reason::OtherVersion => "other_version",
             Reason::SlotLost => "slot_lost",
+            Reason::StoreFailed(_) => "store_failed",
             Reason::Unsendable(Unsendable::Damaged) => "damaged",
             Reason::Unsendable(Unsendable::Expired) => "ttl_passed",
             Reason::Unsendable(Unsendable::TooLarge) => "too_large",
@@ -98,6 +119,17 @@ impl fmt::Display for Why {
             Reason::SlotLost => f.write_str(
                 "a slot is damaged or missing, so its signature must expire; wait 15 minutes",
             ),
+            Reason::StoreFailed(task) => {
+                f.write_str("the store keeps failing to ")?;
+                f.write_str(match task {
+                    Task::Append => "append a record",
+                    Task::Epoch => "write the epoch",
+                    Task::Next => "read a record",
+                    Task::Put => "write a slot",
+                    Task::Remove => "remove a record",
+                })?;
+                f.write_str("; check the flash, and the store's sizes")
+            }
             Reason::Unsendable(Unsendable::Damaged) => {
                 f.write_str("the record of a fact is damaged; check the flash")
             }
