@@ -4,6 +4,7 @@ mod device;
 pub(crate) mod examples;
 mod handlers;
 mod loops;
+mod outboxes;
 mod site;
 #[path = "../../src/testing/testbed/example.rs"]
 mod whole_test_of_the_manual;

@@ -39,6 +39,7 @@ pub(crate) enum Call {
     Announced(Ready),
     /// The application has asked for output. The flag says that it has got some.
     Took(Ready, bool),
+    Outbox(OutboxCall),
 }
 
 #[derive(Debug)]
@@ -67,6 +68,41 @@ pub(crate) enum ReaderCall {
     /// It has the position, unless the store has failed.
     StoreAnswered(Option<Vec<u8>>),
     Stopped,
+}
+
+/// What passes between an outbox in flash and its driver.
+#[derive(Debug)]
+pub(crate) enum OutboxCall {
+    Opened {
+        slots: Vec<Vec<u8>>,
+        /// Whether another node or a later version has written any of them.
+        is_foreign: bool,
+    },
+    Asked(StoreRequest),
+    Polled {
+        /// The driver's answer since the last poll.
+        answer: Option<StoreAnswer>,
+        /// Whether stored facts wait, because a slot was lost.
+        is_quiet: bool,
+    },
+}
+
+/// A copy of the `Work` with this name.
+#[derive(Debug)]
+pub(crate) enum StoreRequest {
+    Append(u128, Vec<u8>),
+    Next(Option<u128>),
+    Put(usize, Vec<u8>),
+    Remove(u128),
+}
+
+/// A call of the outbox's method with this name.
+#[derive(Debug)]
+pub(crate) enum StoreAnswer {
+    Done,
+    Failed,
+    Full,
+    Loaded(Option<(u128, Vec<u8>)>),
 }
 
 /// Tells one item from the others of its reader.
@@ -215,6 +251,10 @@ impl DriverLog {
     /// Closing a view or a service counts like taking `None` from it.
     pub(super) fn took(&mut self, ready: Ready, has_got_output: bool) {
         self.write(Call::Took(ready, has_got_output));
+    }
+
+    pub(super) fn outbox(&mut self, call: OutboxCall) {
+        self.write(Call::Outbox(call));
     }
 
     fn write_at(&mut self, now: Now, call: Call) {

@@ -60,6 +60,8 @@
 // Nothing in `Endpoint` names this module, so a program without an outbox does not link it.
 
 mod ages;
+#[cfg(feature = "testbed")]
+mod audit;
 mod format;
 mod intake;
 #[cfg(feature = "testbed")]
@@ -81,6 +83,8 @@ use self::slots::Slots;
 pub use self::why::Why;
 use self::why::{Reason, Task};
 use self::window::{Readable, Report, Window};
+#[cfg(feature = "testbed")]
+use super::driver_log::StoreAnswer;
 use super::epochs::Epochs;
 use super::waits::{FINISH, expect_waiting_calls};
 use super::{Endpoint, Error, Step};
@@ -144,6 +148,9 @@ pub struct Outbox {
     is_started: bool,
     /// When `poll` stops waiting for the store, once the endpoint has finished.
     finish_by: Option<Instant>,
+    /// The driver's answer since the last poll, for the test bed's audit.
+    #[cfg(feature = "testbed")]
+    answer: Option<StoreAnswer>,
 }
 
 /// The application's methods.
@@ -179,6 +186,10 @@ impl Outbox {
         }
         let format = Format::new(node.client(), max_len);
         let values = slots.into_iter().take(Slots::MOST + 1);
+        #[cfg(feature = "testbed")]
+        let mut passed = Vec::new();
+        #[cfg(feature = "testbed")]
+        let values = values.inspect(|it| passed.push(it.as_ref().to_vec()));
         let values = Vec::from_iter(values.map(|it| format.decode_slot(it.as_ref())));
         let count = values.len();
         if !(1..=Slots::MOST).contains(&count) {
@@ -186,6 +197,8 @@ impl Outbox {
         }
         expect_waiting_calls(node.client_mut());
         record!(node.client_mut(), now, journal::opened(&values));
+        #[cfg(feature = "testbed")]
+        audit::log_opened(node, passed, &values);
         Ok(Self {
             format,
             intake: Intake::new(now.mono, count),
@@ -195,6 +208,8 @@ impl Outbox {
             sending: Sending::new(now),
             is_started: false,
             finish_by: None,
+            #[cfg(feature = "testbed")]
+            answer: None,
         })
     }
 
@@ -254,6 +269,8 @@ impl Outbox {
     /// It returns [`Step::Linked`] before it signs anything, so that the device can set its clock.
     /// [`Step::Finished`] waits up to 60 s for the store.
     pub fn poll<'a>(&mut self, node: &'a mut Endpoint, now: Now) -> Work<'a> {
+        #[cfg(feature = "testbed")]
+        self.log_poll(node, now);
         if let Some(station) = node.poll_linked() {
             return Work::Step(Step::Linked(station));
         }
@@ -265,6 +282,8 @@ impl Outbox {
                     now,
                     self.entry_for(node.client().id(), &work)
                 );
+                #[cfg(feature = "testbed")]
+                audit::log_work(node, &work);
                 return work;
             }
             if !self.is_started || !self.advance_records(node.client_mut(), now) {
@@ -277,6 +296,8 @@ impl Outbox {
 
     /// Reports that the write of an `Append`, a `Put` or a `Remove` would survive a power cut.
     pub fn done(&mut self) {
+        #[cfg(feature = "testbed")]
+        self.note_answer(StoreAnswer::Done);
         match self.requests.handle_success() {
             Some(Asked::Append) => self.handle_appended(),
             Some(Asked::Put(slot)) => self.slots.handle_written(slot),
@@ -287,6 +308,8 @@ impl Outbox {
 
     /// Answers [`Work::Next`] with a record and its key, or with `None` at the end of the queue.
     pub fn loaded(&mut self, record: Option<(u128, &[u8])>) {
+        #[cfg(feature = "testbed")]
+        self.note_answer(StoreAnswer::Loaded(record.map(|it| (it.0, it.1.into()))));
         if self.requests.handle_success() != Some(Asked::Next) {
             return;
         }
@@ -303,6 +326,8 @@ impl Outbox {
     /// Reports that the queue has no room for an `Append`. It comes again after the next `Remove`,
     /// or after a pause, which grows from one minute to five.
     pub fn full(&mut self, now: Now) {
+        #[cfg(feature = "testbed")]
+        self.note_answer(StoreAnswer::Full);
         self.requests.handle_full(now.mono);
         // A store may free the pages of torn records only when it reads them.
         self.window.look_again();
@@ -311,6 +336,8 @@ impl Outbox {
     /// Reports that a request has failed, or may have. It comes again after a pause, which grows
     /// from 250 ms to five minutes. [`Work::Failing`] reports one that keeps failing.
     pub fn failed(&mut self, now: Now) {
+        #[cfg(feature = "testbed")]
+        self.note_answer(StoreAnswer::Failed);
         self.requests.handle_failure(now.mono);
     }
 

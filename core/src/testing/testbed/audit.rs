@@ -8,6 +8,7 @@
 
 mod duties;
 mod items;
+mod outbox;
 mod positions;
 mod streams;
 mod timing;
@@ -19,13 +20,16 @@ use core::sync::atomic::{AtomicUsize, Ordering};
 
 use self::duties::{Breach, Debt, Debts};
 use self::items::Items;
+use self::outbox::Outbox;
 use self::positions::Positions;
 pub(super) use self::streams::SocketEvent;
 use self::streams::Streams;
 use self::timing::Timing;
 use super::driver_faults::Exposure;
 use super::wires::Socket;
-use crate::endpoint::driver_log::{Call, DriverLog, ItemId, LinkCall, ReaderCall};
+use crate::endpoint::driver_log::{
+    Call, DriverLog, ItemId, LinkCall, OutboxCall, ReaderCall, StoreAnswer,
+};
 use crate::{Duration, Instant, Notice, Now, Ready, SubscriptionId, WallMs};
 
 /// Something that the bed sees itself.
@@ -55,6 +59,7 @@ pub(super) struct Audit {
     /// The greatest epoch that the driver has called stored.
     epoch: Option<u64>,
     positions: Positions,
+    outbox: Outbox,
     run: Run,
 }
 
@@ -84,6 +89,7 @@ impl Audit {
         };
         self.observations.clear();
         self.positions.stop_all();
+        self.outbox.begin_run();
         (self.counter, self.is_running, self.observed_time) = (Arc::default(), true, now);
         self.counter.clone()
     }
@@ -126,17 +132,21 @@ impl Audit {
     /// Describes a debt that the driver seems to have forgotten, but that is not overdue yet.
     pub(super) fn doubtful_debt(&self) -> Option<&'static str> {
         let Run { debts, items, .. } = &self.run;
-        let mut all = debts.iter().chain(items.debt());
+        let mut all = debts.iter().chain(items.debt()).chain(self.outbox.debt());
         let doubt = all.find_map(|(debt, since)| debt.doubt(self.age(since)));
+        let doubt = doubt.or_else(|| self.outbox.doubt());
         doubt.filter(|_| self.is_running && self.breach.is_none())
     }
 
     /// Takes what has happened since the last call. Returns `None` while the driver has a debt that
-    /// has nothing to do with storage, because a power cut would only hide it.
+    /// has nothing to do with storage, or seems to have forgotten a request of its outbox, because
+    /// a power cut would only hide that.
     pub(super) fn take_exposures(&mut self) -> Option<Vec<Exposure>> {
         let exposures = core::mem::take(&mut self.run.exposures);
         let has_other_debt = self.run.debts.iter().any(|(debt, _)| !debt.is_store());
-        (!has_other_debt || self.breach.is_some()).then_some(exposures)
+        let is_doubtful = |(debt, since): (Debt, _)| debt.doubt(self.age(since)).is_some();
+        let would_hide = has_other_debt || self.outbox.debt().is_some_and(is_doubtful);
+        (!would_hide || self.breach.is_some()).then_some(exposures)
     }
 
     fn replay(&mut self, calls: Vec<(usize, Call)>) -> Result<(), Breach> {
@@ -216,6 +226,14 @@ impl Audit {
                     run.debts.add(Debt::Output(ready), now);
                 }
             }
+            Call::Outbox(call) => {
+                if let OutboxCall::Polled { answer, .. } = &call
+                    && matches!(answer, Some(StoreAnswer::Done))
+                {
+                    run.expose(Exposure::StoredValue);
+                }
+                return self.outbox.handle_call(call, now);
+            }
         }
         Ok(())
     }
@@ -252,7 +270,7 @@ impl Audit {
             ReaderCall::Committed => positions.handle_commit(reader),
             ReaderCall::TookPosition(position) => {
                 positions.add_taken(reader, &position);
-                run.expose(Exposure::StoredPosition);
+                run.expose(Exposure::StoredValue);
             }
             ReaderCall::StoreRequested(position) => {
                 if positions.lacks_a_position(reader) {
@@ -264,7 +282,7 @@ impl Audit {
                 run.debts.remove(Debt::FirstPosition(reader));
                 if let Some(position) = position {
                     positions.handle_stored(reader, &position);
-                    run.expose(Exposure::StoredPosition);
+                    run.expose(Exposure::StoredValue);
                 }
             }
             ReaderCall::Stopped => {

@@ -17,10 +17,10 @@ const EXPOSURE_TIMEOUT_MS: u64 = 15_000;
 const MAX_DOWNTIME_MS: u64 = 6_000;
 /// What the cuts of one node wait for, in turn.
 const TARGETS: [Option<Exposure>; 5] = [
-    Some(Exposure::StoredPosition),
+    Some(Exposure::StoredValue),
     Some(Exposure::StoredEpoch),
     Some(Exposure::Item),
-    Some(Exposure::StoredPosition),
+    Some(Exposure::StoredValue),
     None,
 ];
 
@@ -29,7 +29,8 @@ pub(super) enum Exposure {
     /// The endpoint has returned an item.
     Item,
     StoredEpoch,
-    StoredPosition,
+    /// The driver has stored a position, or a value of its outbox.
+    StoredValue,
 }
 
 #[derive(Debug)]

@@ -221,10 +221,17 @@ impl Testbed {
     /// | Take changes and requests until `None`. A view's changes may also be ignored altogether. | 10 s |
     /// | Pass the present time, poll before each sleep, and wake by the deadline. | 1 s |
     /// | Start each run with new entropy, and with the epoch and the positions that were last called `stored`. | |
+    /// | Answer each request of an [outbox](crate::endpoint::flash), even one that has failed. | 60 s |
+    /// | Keep each record under its whole key from its `Append` to its `Remove`, and no longer. Answer `Next` with the following one. | |
+    /// | Start each run with the value of each slot that was last called `done`. | |
     ///
     /// A reader whose application stores the results of [`position`](Endpoint::position) may resume
     /// from any of its own positions. The audit does not compare the bytes of a link that the
     /// driver secures itself.
+    ///
+    /// An outbox is built for damaged values and for updates that change the number of slots, so
+    /// those break no duty. An empty slot does so the second time in a row. The audit sees a store
+    /// only through its answers, so if several mistakes explain one, the message names them all.
     ///
     /// If the bed drives the node, this call only makes [`take_steps`](Self::take_steps) give one
     /// item at a time.

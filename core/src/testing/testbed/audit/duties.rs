@@ -22,6 +22,8 @@ pub(in super::super) enum Debt {
     FirstPosition(SubscriptionId),
     /// The rest of a view's changes or of a service's requests.
     Output(Ready),
+    /// The answer to a request of an outbox.
+    Request,
 }
 
 impl Debt {
@@ -30,7 +32,7 @@ impl Debt {
             Self::Close(_) | Self::Disconnect(_) => 2,
             Self::Output(_) => 10,
             Self::Dial(..) => 30,
-            Self::Consume | Self::Epoch | Self::FirstPosition(_) => 60,
+            Self::Consume | Self::Epoch | Self::FirstPosition(_) | Self::Request => 60,
         })
     }
 
@@ -45,6 +47,7 @@ impl Debt {
             _ if age < DOUBTFUL => None,
             Self::Consume => Some("has yet to pass an item to `consume`"),
             Self::Epoch | Self::FirstPosition(_) => Some("has yet to answer a `Store`"),
+            Self::Request => Some("has yet to answer a request of its outbox"),
             _ => None,
         }
     }
@@ -88,9 +91,16 @@ impl Debts {
 /// A broken duty. Its `Display` form continues a sentence whose subject is the driver.
 #[derive(Debug)]
 pub(in super::super) enum Breach {
+    /// `Next` has got the record that it named, or one before that.
+    EarlierRecord,
     EarlyCommit,
+    /// `Next` has got `None`, and later a record that the store had then.
+    EarlyEnd,
     /// It has the reader's filter.
     ForeignPosition(String),
+    /// It has the slot's index.
+    LostSlot(usize),
+    MissingRecord(Suspects),
     NoPoll,
     /// It has the reader's filter.
     NoPosition(String),
@@ -100,12 +110,39 @@ pub(in super::super) enum Breach {
     OldOrForeignPosition(String),
     /// It has the reader's filter.
     OldPosition(String),
+    /// It has the slot's index.
+    OldSlot(usize),
     Overdue(Debt),
     Overslept,
+    RemovedRecord(Suspects),
     SlowWall,
     WrongInput,
+    WrongKey,
     WrongMono,
     WrongOutput,
+}
+
+/// The mistakes that could explain a wrong answer to `Next`. `Display` writes advice for each.
+#[derive(Debug)]
+pub(in super::super) struct Suspects {
+    pub(super) early_done: bool,
+    pub(super) eviction: bool,
+    pub(super) wrong_removal: bool,
+}
+
+impl fmt::Display for Suspects {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.wrong_removal {
+            f.write_str("; remove the record that `Remove` names, which may not be the oldest")?;
+        }
+        if self.eviction {
+            f.write_str("; evict nothing from a full queue, but call `full`")?;
+        }
+        if self.early_done {
+            f.write_str("; call `done` only when the write is durable")?;
+        }
+        Ok(())
+    }
 }
 
 impl Breach {
@@ -129,6 +166,12 @@ impl Breach {
             | Self::NoPosition(_)
             | Self::OldOrForeignPosition(_)
             | Self::OldPosition(_) => "resume from the stored position",
+            Self::Overdue(Debt::Request) => "answer each request of its outbox",
+            Self::WrongKey => "keep each record's key",
+            Self::MissingRecord(_) => "keep each record until its `Remove`",
+            Self::RemovedRecord(_) => "carry out `Remove`",
+            Self::EarlierRecord | Self::EarlyEnd => "answer `Next` with the following record",
+            Self::LostSlot(_) | Self::OldSlot(_) => "start with the stored slots",
         }
     }
 }
@@ -137,13 +180,30 @@ impl fmt::Display for Breach {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "breaks its duty to {}: ", self.duty())?;
         let text = match self {
+            Self::EarlierRecord => {
+                "`loaded` has got the record that `Next` named, or an earlier one; pass the first \
+                 one after it"
+            }
             Self::EarlyCommit => {
                 "it has called `commit` before `consume` has had each of the reader's facts and \
                  notices"
             }
+            Self::EarlyEnd => {
+                "`loaded` has got `None`, although the store had a further record; check that it \
+                 reads each record that was called `done`, and keeps it until its own `Remove`"
+            }
             Self::ForeignPosition(filter) => {
                 write!(f, "a reader of {filter:?} ")?;
                 "resumes from another reader's position; store each under a name of its own"
+            }
+            Self::LostSlot(index) => {
+                write!(f, "slot {index} ")?;
+                "was empty at two starts, each time after a `Put` that was called `done`; store \
+                 every slot durably, and pass each to `Outbox::new`"
+            }
+            Self::MissingRecord(suspects) => {
+                let text = "its answer to `Next` lacks a record whose `Append` was called `done`";
+                return write!(f, "{text}{suspects}");
             }
             Self::NoPoll => {
                 "it has given the node work since the last `Wait`, for example with `received` or \
@@ -169,17 +229,30 @@ impl fmt::Display for Breach {
                 "does not resume from the last position that was called `stored`; call that only \
                  when the write is durable"
             }
+            Self::OldSlot(index) => {
+                write!(f, "slot {index} ")?;
+                "has an older value than the last one that was called `done`; call that only when \
+                 the write is durable, and pass the last value to `Outbox::new`"
+            }
             Self::Overdue(debt) => {
                 write!(f, "for {} s, ", debt.limit().as_secs())?;
                 describe(*debt)
             }
             Self::Overslept => "it sleeps more than a second beyond the deadline of its `Wait`",
+            Self::RemovedRecord(suspects) => {
+                let text = "`loaded` has got a record whose `Remove` was called `done`";
+                return write!(f, "{text}{suspects}");
+            }
             Self::SlowWall => {
                 "`wall` stands still or runs slowly; read it with `mono`, and count in milliseconds"
             }
             Self::WrongInput => {
                 "`received` has got other bytes than the link's socket gave; pass each read once, \
                  and discard what is left of a closed socket"
+            }
+            Self::WrongKey => {
+                "`loaded` has got a record with another key than its `Append` had; store all 128 \
+                 bits of the key"
             }
             Self::WrongMono => {
                 "`mono` is more than a second off the bed's clock; read the clock again after each \
@@ -209,5 +282,9 @@ fn describe(debt: Debt) -> &'static str {
         }
         Debt::Output(Ready::Presence(_)) => "it has not called `poll_presence` again after `Some`",
         Debt::Output(_) => "it has not called `poll_change` again after `Some`",
+        Debt::Request => {
+            "it has called none of `done`, `loaded`, `full` and `failed`; a request that has \
+             failed needs its answer too"
+        }
     }
 }
