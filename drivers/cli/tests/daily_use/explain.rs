@@ -96,6 +96,23 @@ fn the_codes_of_a_stations_log_are_explained() {
 }
 
 #[test]
+fn the_codes_of_an_outbox_in_flash_are_explained() {
+    let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+    let source = std::fs::read_to_string(format!("{root}/core/src/node/endpoint/flash/why.rs"));
+    let source = source.unwrap();
+    // Every other string in that file has a space.
+    let is_code = |text: &&str| text.chars().all(|c| c.is_ascii_lowercase() || c == '_');
+    let strings = source.split("=> \"").skip(1);
+    let strings = strings.map(|rest| rest.split_once('"').unwrap().0);
+    let codes = Vec::from_iter(strings.filter(is_code));
+    assert!(codes.len() >= 16, "{codes:?}");
+    for code in codes {
+        let heading = format!("{code} (what an outbox in flash reports)");
+        assert!(explain(code).contains(&heading), "{code}");
+    }
+}
+
+#[test]
 fn an_explanation_lists_reasons_and_flags_in_place_of_references() {
     let gap = explain("Notice::Gap");
     assert!(

@@ -8,7 +8,7 @@ use tidings::wire::cbor::CborFault;
 pub(super) type Row = [&'static str; 3];
 
 /// Each set with its heading.
-const SETS: [(&str, &[Row]); 10] = [
+const SETS: [(&str, &[Row]); 11] = [
     (
         "what a signed export has besides facts and notices",
         EXPORTS,
@@ -18,6 +18,7 @@ const SETS: [(&str, &[Row]); 10] = [
     ("why a connection was not established", CONNECTIONS),
     ("what a distributor counts", PULLS),
     ("why facts are delayed", DELAYS),
+    ("what an outbox in flash reports", FLASH),
     ("why a call failed", CALLS),
     ("why a node's own publish call fails", PUBLISHING),
     ("why a member is offline", ABSENCES),
@@ -67,6 +68,89 @@ const DELAYS: &[Row] = &[
         "wrong_clock",
         "this host's clock is more than five minutes from the station's, so it gets no keys",
         "set the clock that is wrong",
+    ],
+];
+
+const FLASH: &[Row] = &[
+    [
+        "ttl_passed",
+        "the fact's time to live has passed, so it is lost",
+        "give facts a longer time to live, or set the clock before you submit them",
+    ],
+    [
+        "damaged",
+        "the fact's record is damaged, so it is lost",
+        "check the flash",
+    ],
+    [
+        "other_node",
+        "another key has stored the fact",
+        "restore that key, or discard the fact",
+    ],
+    [
+        "other_version",
+        "later firmware has stored the fact",
+        "update again, or discard the fact",
+    ],
+    [
+        "max_len",
+        "firmware with a greater max_len has stored the fact",
+        "raise max_len again, or discard the fact",
+    ],
+    [
+        "too_large",
+        "the fact is too long for the station, so later facts go ahead",
+        "raise the station's limit and restart the device, or discard the fact",
+    ],
+    [
+        "too_slow",
+        "the fact expires before the link can carry it",
+        "use a faster link, or discard the fact and publish smaller ones",
+    ],
+    [
+        "expiring",
+        "the fact was sent without an answer, and that signature must expire first",
+        "wait up to ten minutes",
+    ],
+    [
+        "slot_lost",
+        "a slot is damaged or missing, so the signature that it may have had must expire first",
+        "wait 15 minutes. if that repeats, check that the driver stores every slot",
+    ],
+    [
+        "no_subscriber",
+        "nobody has subscribed, and the station does not keep the realm",
+        "start a subscriber, or keep the realm",
+    ],
+    [
+        "unanswered",
+        "no station has answered for the fact, so it is sent again",
+        "check the stations",
+    ],
+    [
+        "cut",
+        "the link was lost in the middle of a long fact, so other topics go first",
+        "if that repeats, publish smaller facts",
+    ],
+    [
+        "no_group",
+        "the node has not joined the group that must seal the fact",
+        "join that group again, or discard the fact",
+    ],
+    [
+        "wrong_clock",
+        "the device's clock is unset, or more than five minutes from the station's",
+        "set the clock",
+    ],
+    [
+        "cannot_sign",
+        "the node cannot seal or sign the fact for now",
+        "read the text that comes with this code, which names the cause",
+    ],
+    [
+        "store_failed",
+        "the store keeps failing a request, which the outbox repeats at least every five minutes",
+        "check the flash, and that the store's sizes suit the slots and max_len",
     ],
 ];
 
