@@ -2,6 +2,7 @@
 
 mod accidents;
 mod copies;
+mod expiry;
 mod kills;
 mod mobile;
 mod refusals;

@@ -8,20 +8,22 @@
 //! `inline` runs the worker within the driver's loop.
 //!
 //! Several processes can share the folder. If another one has the database's write lock, `append`
-//! retries for `LOCK_PATIENCE` and then fails. A full outbox refuses the new fact with
-//! `OutboxFull`, and keeps the old ones. A fact that can never be sent is *set aside*, which the
-//! worker logs and the next `drain` returns as an error.
+//! retries for `LOCK_PATIENCE` and then fails. A full outbox deletes its expired facts. If that
+//! makes no room, it refuses the new fact with `OutboxFull`, and keeps the old ones. A fact that
+//! can never be sent is *set aside*, which the worker logs and the next `drain` returns as an
+//! error.
 
 mod drain;
 mod files;
 mod host;
 pub(crate) mod inline;
+mod room;
 mod shared;
 mod worker;
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tidings::{NodeId, Publish, Refusal, outbox};
@@ -29,9 +31,10 @@ use tidings::{NodeId, Publish, Refusal, outbox};
 use self::files::Files;
 pub use self::files::{after_fork, before_fork};
 use self::host::Host;
+use self::room::Room;
 use self::shared::Shared;
 use super::check_keys;
-use super::{Log, Subject};
+use super::{Log, Subject, lock};
 use crate::files::FileError;
 use crate::simulation::TimeSource;
 use crate::store::outbox_store::{Appended, Cause, Entry, Folder, OutboxStore};
@@ -47,6 +50,7 @@ pub(crate) struct Outbox {
     shared: Arc<Shared>,
     /// The most bytes that the outbox may use.
     limit: u64,
+    room: Mutex<Room>,
     /// The count of facts that were set aside, at the start or when a drain last reported it.
     reported: AtomicU64,
     /// A warning about facts that were missing when the outbox was opened. It is logged at the
@@ -75,6 +79,7 @@ impl Outbox {
         let outbox = Self {
             shared: Arc::new(Shared::new(files, clock)),
             limit,
+            room: Mutex::default(),
             reported: totals.set_aside.into(),
             loss,
             is_prepared: false.into(),
@@ -141,6 +146,7 @@ impl Outbox {
         if fact.group_len > 0 {
             check_keys(node.context())?;
         }
+        lock(&self.room).handle_time(now);
         let mut entry = Entry {
             fact,
             stored_at: now.wall,
@@ -167,6 +173,7 @@ impl Outbox {
                 Some(Ok(Appended::NeedsEpoch(after))) => {
                     entry.epoch = Some(node.new_epoch(epochs, request, after)?);
                 }
+                Some(Ok(Appended::Full(_))) if self.make_room(node.context().log) => {}
                 Some(Ok(Appended::Full(why))) => {
                     let folder = self.shared.files.folder().path().display();
                     let text = format!("the outbox {folder} is full: {why}, or let it drain");
@@ -179,6 +186,23 @@ impl Outbox {
                 Some(Err(cause)) => return Err(self.error(&cause)),
             }
         }
+    }
+
+    /// Deletes expired facts, and returns whether there were any. If that fails, the outbox is
+    /// still full, which is what the caller needs to hear.
+    fn make_room(&self, log: Log) -> bool {
+        let (files, mut room) = (&self.shared.files, lock(&self.room));
+        let has_deleted = matches!(files.with_caller(|store| room.make(store)), Some(Ok(true)));
+        let warns = has_deleted && room.warnings.allows();
+        drop(room);
+        if warns {
+            let folder = files.folder().path().display();
+            let text = format_args!(
+                "the outbox {folder} is full, so it deletes the facts whose ttl has passed"
+            );
+            log.warn(Subject::Outbox, text);
+        }
+        has_deleted
     }
 
     /// The step that waits until the facts so far would survive a power cut.

@@ -263,6 +263,10 @@ pub(super) fn decode_signatures(mut body: &[u8]) -> Vec<Signature> {
 pub(super) fn aside_row(totals: &mut Totals, count: u64, note: &str, value: &[u8]) -> Write {
     let key = totals.set_aside;
     totals.set_aside += count;
+    note_row(key, count, note, value)
+}
+
+pub(super) fn note_row(key: u64, count: u64, note: &str, value: &[u8]) -> Write {
     Write::put(ASIDE, key, |body| {
         body.put_u64(count);
         put_topic(body, note);
