@@ -53,6 +53,7 @@ async fn run() -> Result<()> {
         match outbox.poll(&mut node, now()) {
             Work::Stored(id, _) => println!("{id:?} is stored"),
             Work::Lost(_, why) => eprintln!("a reading may not have arrived: {why}"),
+            Work::Failing(why) => eprintln!("{why}"),
             Work::Held(key, why) => {
                 eprintln!("{why}");
                 // This device never returns to an earlier key. Other causes can pass, so it keeps

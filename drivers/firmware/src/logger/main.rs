@@ -112,6 +112,7 @@ impl Device {
                 }
                 Work::Lost(_, why) => log!("loss {why}"),
                 Work::Held(_, why) => log!("held {why}"),
+                Work::Failing(why) => log!("failing {why}"),
                 Work::Step(Step::Store(request @ endpoint::Store::Epoch(block))) => {
                     match block_on(store.store_epoch(now, block.bound())) {
                         Ok(()) => node.stored(request),
