@@ -17,6 +17,7 @@
 //! waiting publication is either copied into `Flow` (*parked*), or stays in its link's read buffer.
 //! `Flow` sends nothing itself, but returns the links to retry and the answers to send.
 
+mod closed;
 mod congestion;
 mod fences;
 mod parked;
@@ -27,6 +28,7 @@ mod waiters;
 use alloc::vec::Vec;
 use core::mem::discriminant;
 
+use self::closed::ClosedMailboxes;
 use self::congestion::{Answer, Congestion};
 pub(super) use self::fences::Cause;
 use self::fences::Fences;
@@ -81,6 +83,7 @@ pub(super) struct Flow {
     unqueued_since: BTreeMap<StationRef, Instant>,
     pub(super) parked: Parked,
     pub(super) requests: HeldRequests,
+    pub(super) closed: ClosedMailboxes,
     pub(super) fences: Fences,
     deadlines: Deadlines<Subject>,
     parked_deadline: Option<Instant>,

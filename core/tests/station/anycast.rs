@@ -1,11 +1,12 @@
 //! Anycasts that wait at a station for their subscriber.
 
+use tidings::crypto::Signer;
 use tidings::sim::Net;
 use tidings::wire::{self, Frame};
 use tidings::{ClientConfig, Publish, Sources, StationConfig, StationLimits, Subscribe};
 
 use crate::common::pubsub::{facts, subscribe};
-use crate::common::{Far, TOPIC, at, counter, realm, secs, signer, station};
+use crate::common::{Fact, Far, TOPIC, at, counter, realm, secs, signer, station};
 
 #[test]
 fn an_anycast_whose_reader_leaves_before_it_was_written_is_a_dead_letter() {
@@ -84,4 +85,78 @@ fn the_workers_of_each_topic_take_turns_when_topics_alternate() {
     net.run_for(secs(1));
     let jobs = workers.map(|(worker, id)| facts(&net.items(worker, id)).len());
     assert_eq!(jobs, [5; 4]);
+}
+
+/// A target that does not read subscribes 300 times, and each time unsubscribes after one request.
+/// Its link queues only the first request, so the station holds the others.
+fn close_mailboxes() -> (tidings::Station, Far) {
+    let mut limits = StationLimits::default();
+    (limits.ones_per_link, limits.answers) = (1, 1000);
+    let mut station = station(StationConfig::new(signer(1)).limits(limits));
+    let bits = wire::capability::CALLS | wire::capability::CREDIT;
+    let mut target = Far::dial_with(&mut station, at(0), signer(2), bits);
+    let mut caller = Far::dial_with(&mut station, at(0), signer(7), bits);
+    let topic = &format!("_call/{}", signer(2).node_id());
+    for id in 1..=300 {
+        let subscribe = Frame::SubscribePaced(wire::SubscribePaced {
+            subscribe: wire::Subscribe {
+                id,
+                realm: realm(),
+                filter: topic,
+                resume: None,
+            },
+            limits: wire::CreditLimits {
+                items: 32,
+                bytes: 1 << 20,
+            },
+            paced: wire::Pace::Always,
+            since: tidings::WallMs::new(0),
+            history: None,
+        });
+        assert!(target.frame(&mut station, at(0), &subscribe).is_ok());
+        let request = Fact {
+            topic,
+            one: true,
+            ttl_ms: Some(300_000),
+            ..Fact::numbered(id)
+        };
+        let publish = Frame::Publish(wire::Publish {
+            id,
+            route: wire::Route::One,
+            publication: &request.sign(&signer(7)),
+        });
+        assert!(caller.frame(&mut station, at(0), &publish).is_ok());
+        let unsubscribe = Frame::Unsubscribe(id);
+        assert!(target.frame(&mut station, at(0), &unsubscribe).is_ok());
+    }
+    (station, target)
+}
+
+fn events(station: &mut tidings::Station, target: &mut Far) -> usize {
+    let types = target.types(station, at(1));
+    types.iter().filter(|it| it.starts_with("event")).count()
+}
+
+#[test]
+fn a_station_delivers_the_accepted_requests_of_256_closed_mailboxes_of_a_link() {
+    let (mut station, mut target) = close_mailboxes();
+    let dropped = counter(&station.status().counters, "dead_letters");
+    assert_eq!((events(&mut station, &mut target), dropped), (257, 43));
+}
+
+#[test]
+fn a_purged_target_gets_no_request_that_was_held_for_it() {
+    let (mut station, mut target) = close_mailboxes();
+    station.purge(at(1), signer(2).node_id());
+    assert_eq!(events(&mut station, &mut target), 1);
+}
+
+#[test]
+fn a_closed_mailbox_keeps_its_requests_for_a_minute() {
+    let (mut station, _target) = close_mailboxes();
+    for (time, is_held) in [(59_000, true), (60_000, false)] {
+        while station.handle_timeout(at(time)) == tidings::Turn::More {}
+        let held = station.memory().line("request_bytes").unwrap().used;
+        assert_eq!(held > 0, is_held);
+    }
 }

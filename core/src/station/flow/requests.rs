@@ -10,9 +10,9 @@
 //! request that is close to its deadline is therefore *late*, and is sent only after all others.
 //!
 //! All requests share `max_bytes`. If `has_room` fails, the station refuses the request as
-//! `queue_full`. A held request that expires, or whose target unsubscribes, is dropped and counted,
-//! and its caller gets no reply. The operator learns of a backlog that lasts for
-//! `REPORTED_BACKLOG`.
+//! `queue_full`. A held request that expires, or whose target leaves without credit for it, is
+//! dropped and counted, and its caller gets no reply. The operator learns of a backlog that lasts
+//! for `REPORTED_BACKLOG`.
 
 use alloc::boxed::Box;
 
@@ -28,7 +28,7 @@ use crate::{LinkId, NodeId};
 const OVERHEAD: usize = 128;
 
 /// The subscription of a target: its link, and the id of its `subscribe_paced`.
-type Inbox = (LinkId, u64);
+pub(super) type Inbox = (LinkId, u64);
 /// The deadline of a request, and its number in the order of arrival.
 type Rank = (Instant, u64);
 
@@ -183,6 +183,10 @@ impl HeldRequests {
     #[inline]
     pub(in crate::station) fn is_empty(&self) -> bool {
         self.backlogs.is_empty()
+    }
+
+    pub(super) fn contains(&self, inbox: Inbox) -> bool {
+        self.backlogs.contains_key(&inbox)
     }
 
     /// The inboxes on a link for which requests wait.

@@ -18,8 +18,8 @@ use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::collections::btree::{BTreeMap, BTreeSet, LargeMap};
 use crate::station::types::MIN_PEER_FRAME;
 use crate::station::types::{ClaimOptions, Demand, FilterKey};
-use crate::topic;
 use crate::wire::{Frame, Interest, InterestAck, InterestEntries, InterestEntry, MAX_HEAD};
+use crate::{call, topic};
 
 /// The most unacknowledged `interest` frames.
 const WINDOW: usize = 64;
@@ -212,6 +212,12 @@ impl Announcer {
         self.claims
             .get(key)
             .is_some_and(|claim| claim.options.single)
+    }
+
+    /// Whether a claim is for the requests to a target of calls that has unsubscribed.
+    pub(super) fn is_closed_mailbox(&self, key: &FilterKey) -> bool {
+        let is_idle = |claim: &Claim| claim.options.demand == Demand::Idle;
+        self.claims.get(key).is_some_and(is_idle) && call::target(&key.1).is_some()
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {

@@ -10,6 +10,9 @@
 //! A claim stays in the barrier from the acknowledgement until that answer. Meanwhile it counts as
 //! unconfirmed, so the station holds `subscribed` back. The barrier has no timer, because
 //! `PendingAnswers` limits the subscriber's wait.
+//!
+//! The claim of a target of calls that has unsubscribed passes the barrier too. The station then
+//! knows that the last request which the peer has forwarded has arrived.
 
 use crate::collections::btree::BTreeSet;
 use crate::station::types::FilterKey;

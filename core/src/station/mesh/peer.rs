@@ -204,7 +204,9 @@ impl Peer {
             Frame::InterestAck(ack) => {
                 for (key, since) in self.announcer.handle_ack(now, self.reader.horizon, &ack) {
                     events.extend(since.map(|from| MeshEvent::Hole(key.clone(), self.hole(from))));
-                    if self.batches && self.announcer.needs_single(&key) {
+                    if self.batches && self.announcer.needs_single(&key)
+                        || self.announcer.is_closed_mailbox(&key)
+                    {
                         self.barrier.insert(key.clone());
                     }
                     events.push_back(MeshEvent::Answered(key));
