@@ -30,6 +30,12 @@ pub enum CallEntry {
     Unlinked(LinkId),
     /// `finish` has nothing left to wait for, before the end of its time limit.
     Finished,
+    /// The application has this many services from now on.
+    Serving(usize),
+    /// The node serves, and pauses for at most this long between two dials.
+    LongestPause(Duration),
+    /// `finish` begins or ceases to wait for the node's callers.
+    Awaiting(bool),
 }
 
 impl CallEntry {

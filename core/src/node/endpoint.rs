@@ -89,7 +89,7 @@ use self::sending::Sending;
 use self::settings::Resolve;
 pub use self::settings::{Address, Settings};
 pub use self::step::{Step, Store, Submission};
-use self::waits::{expect_waiting_calls, is_finish_over};
+use self::waits::{ReplyWait, expect_waiting_calls, is_finish_over};
 use crate::journal::record;
 use crate::pump::parts::{MAX_SLEEP, Next, Parts};
 use crate::tls::{TlsFault, TlsFaults};
@@ -298,16 +298,18 @@ impl Endpoint {
     /// The node also [stops serving](Self::stop_serving), and waits for each reply that is given
     /// before it closes. It does not wait for a request that you still hold. The counter
     /// `call_answers_lost` of its status includes the replies that no station has answered. A
-    /// hosted distributor serves until the node closes.
+    /// hosted distributor serves until nothing else is left to wait for.
     ///
     /// Once every submission has its keys and its room, the node waits 60 s for the stations, and
     /// longer while bytes advance.
     pub fn finish(&mut self, now: Now) {
         if !self.links.pump.is_closed() {
             self.finishing.get_or_insert(now.mono);
+            #[cfg(feature = "testbed")]
             for service in self.client().application_services() {
-                self.stop_serving(now, service);
+                log_call!(self.log, took(crate::Ready::Service(service), false));
             }
+            self.client_mut().stop_application_services(now);
         }
     }
 
@@ -396,9 +398,10 @@ impl Endpoint {
                     }
                 }
                 Next::Idle if self.is_ready_to_close(now) => {
-                    let is_complete = !self.awaits_stations();
-                    self.client_mut().end_finish(now, is_complete);
-                    self.close(now);
+                    let (is_over, client) = (self.awaits_stations(), self.client_mut());
+                    if ReplyWait::new(client).end(client, now, is_over).is_some() {
+                        self.close(now);
+                    }
                 }
                 Next::Idle if self.links.have_ended() && self.positions.is_empty() => {
                     return Step::Finished;
@@ -538,6 +541,6 @@ impl Endpoint {
     }
 
     fn awaits_stations(&self) -> bool {
-        self.sending.has_sent() || self.client().has_open_replies()
+        self.sending.has_sent() || self.client().owes_answers()
     }
 }

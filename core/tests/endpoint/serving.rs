@@ -3,6 +3,7 @@
 mod finishing;
 mod outages;
 mod sleeping;
+mod stopping;
 
 use tidings::call::{Call, CallError, CallId, Request, ServiceId};
 use tidings::endpoint::Step;

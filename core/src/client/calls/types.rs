@@ -14,6 +14,8 @@ use crate::{Duration, Instant, LinkId, Now, RealmId};
 
 /// The most outgoing calls, and the most incoming requests, that may be open at once.
 pub(in crate::client) const MAX_OPEN: usize = 1024;
+/// While this many messages wait to be sent on a link, the node takes on no further answers for it.
+pub(super) const MAX_UNSENT: usize = 64;
 /// How long a target hands out a key, and how long a caller caches it.
 pub(in crate::client) const KEY_LIFE: Duration = Duration::from_secs(300);
 
@@ -66,4 +68,6 @@ pub(in crate::client) trait FrameSink {
     /// Allocates a request id.
     fn next_id(&mut self, link: LinkId) -> Option<u64>;
     fn send(&mut self, link: LinkId, frame: &Frame<'_>);
+    /// When a link has last brought bytes, and its round trip.
+    fn timing(&self, link: LinkId) -> Option<(Instant, Duration)>;
 }

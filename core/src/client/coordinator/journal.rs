@@ -70,6 +70,17 @@ impl Client {
         Some(Entry::Call(CallEntry::Linked(link, station)))
     }
 
+    pub(super) fn serving_entry(&self) -> Entry {
+        Entry::Call(CallEntry::Serving(self.application_services().len()))
+    }
+
+    /// The entry for a change in whether `finish` waits for the node's callers.
+    pub(super) fn awaiting_entry(&mut self) -> Option<Entry> {
+        let awaits = self.calls.was_awaiting.is_some() && self.owes_answers();
+        let did = core::mem::replace(self.calls.was_awaiting.as_mut()?, awaits);
+        (did != awaits).then_some(Entry::Call(CallEntry::Awaiting(awaits)))
+    }
+
     /// The entry for a message that answers a request with a new key.
     pub(super) fn rekey_entry(&self, message: Message<'_>) -> Option<Entry> {
         let Message::Key { id, .. } = message else {

@@ -5,8 +5,9 @@
 //! times the silence after any request. This module runs the one that is due, with what the
 //! connection knows about its traffic and its probes (pings).
 
-use super::ClientLink;
 use super::watch::Verdict;
+use super::{ClientLink, Links};
+use crate::LinkId;
 use crate::base::time::{Duration, Instant, soonest};
 use crate::link::PROBE_EVERY;
 use crate::link::connection::Connection;
@@ -48,8 +49,22 @@ fn probes_rarely(connection: &Connection<ClientLink>) -> bool {
 #[inline]
 pub(super) fn watch_request(connection: &mut Connection<ClientLink>, now: Instant) {
     if probes_rarely(connection) {
-        let (clock, arrived) = (LinkClock::of(connection, now).read, connection.arrived());
-        connection.state.watch.handle_request(clock, arrived);
+        watch(connection, now);
+    }
+}
+
+fn watch(connection: &mut Connection<ClientLink>, now: Instant) {
+    let (clock, arrived) = (LinkClock::of(connection, now).read, connection.arrived());
+    connection.state.watch.handle_request(clock, arrived);
+}
+
+impl Links {
+    /// Times the silence of a link that owes the answer to a reply, whatever its probe interval. No
+    /// `PublishWindow` does that, and the caller would not wait for the keepalive.
+    pub(in crate::client) fn watch_reply(&mut self, now: Instant, link: LinkId) {
+        if let Some(connection) = self.connections.get_mut(link).filter(|it| it.is_live()) {
+            watch(connection, now);
+        }
     }
 }
 

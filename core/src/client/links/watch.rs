@@ -3,7 +3,8 @@
 //! A NAT can forget an idle connection without telling either side. Some requests, such as a call
 //! for keys, end no link when they time out, so the node would repeat them on the dead link until
 //! its probes had failed. The watch therefore asks for a probe when no byte has followed a request
-//! for `PROBE_AFTER`. If the link then stays silent for its timeout, it must end.
+//! for `PROBE_AFTER`. If the link then stays silent for its timeout, it must end. The reply of a
+//! service starts the watch on any link.
 
 use crate::base::time::{Duration, Instant};
 use crate::link::answer_timer::{AnswerTimer, ReadClock};

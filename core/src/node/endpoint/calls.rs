@@ -76,8 +76,8 @@ impl Endpoint {
         self.client_mut().reply(now, request, result)
     }
 
-    /// Ends a service. The callers of its unread requests get `NoResponder`. Requests that were
-    /// already taken can still be answered.
+    /// Ends a service. The callers of its unread requests get `NoResponder`, and so do those whose
+    /// requests are on their way. Requests that were already taken can still be answered.
     pub fn stop_serving(&mut self, now: Now, service: ServiceId) {
         log_call!(self.log, took(Ready::Service(service), false));
         self.client_mut().stop_serving(now, service);

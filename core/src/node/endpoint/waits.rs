@@ -19,6 +19,11 @@ pub const ROOM: Duration = Duration::from_secs(30);
 /// How long `finish` waits for outcomes, unless bytes are still advancing. A node replaces a silent
 /// link within this time.
 pub const FINISH: Duration = Duration::from_secs(60);
+/// How long `finish` waits for calls of `send` while the node has no link. The drivers look four
+/// times a second, so the wait ends within 5 s.
+const WITHOUT_LINK: Duration = Duration::from_millis(4750);
+/// The interval at which the node dials meanwhile.
+const REDIAL: Duration = Duration::from_secs(1);
 
 /// How long a node waits for a station or for keys: as long as it resends.
 pub fn patience(client: &Client) -> Duration {
@@ -44,22 +49,55 @@ impl ReplyWait {
         }
     }
 
-    /// Ends the services, including any that has begun since the last call. Returns whether no
-    /// reply waits for a station.
+    /// Ends the services, including any that has begun since the last call. Returns whether
+    /// their callers are owed nothing more.
     pub fn poll(self, client: &mut Client, now: Now) -> bool {
-        for service in client.application_services() {
-            client.stop_serving(now, service);
-        }
-        !client.has_open_replies()
+        client.stop_application_services(now);
+        !client.owes_answers()
     }
 
     /// Ends the wait if nothing is left or its time `is_over`, and returns how many replies no
     /// station has answered. The client then refuses further replies, so close it.
+    ///
+    /// A hosted distributor serves until nothing else is left. The wait then goes on while its
+    /// mailbox drains, which the application's services may have shared.
     pub fn end(self, client: &mut Client, now: Now, is_over: bool) -> Option<u64> {
+        if self.poll(client, now) {
+            client.stop_distributor(now);
+        }
         (self.poll(client, now) || is_over).then(|| {
             client.end_finish(now, !is_over);
             client.unanswered_replies() - self.unanswered_before
         })
+    }
+}
+
+/// The part of a driver's `finish` that waits for the earlier calls of `send`. Their callers learn
+/// the results anyway, so a node without a link waits only briefly.
+///
+/// This type is outside the compatibility promise.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SendWait {
+    /// When the node was first seen without a link, and when it has last dialled since.
+    unlinked: Option<(Instant, Instant)>,
+}
+
+impl SendWait {
+    /// Returns whether the wait is over, although a `send` is still open. Until then, a node
+    /// without a link dials each second.
+    pub fn gives_up(&mut self, client: &mut Client, now: Now) -> bool {
+        if client.has_link() {
+            self.unlinked = None;
+            return false;
+        }
+        let is_new = self.unlinked.is_none();
+        let (since, dialled_at) = self.unlinked.get_or_insert((now.mono, now.mono));
+        let is_over = now.mono.saturating_since(*since) >= WITHOUT_LINK;
+        if is_new || !is_over && now.mono.saturating_since(*dialled_at) >= REDIAL {
+            *dialled_at = now.mono;
+            client.dial_now(now);
+        }
+        is_over
     }
 }
 

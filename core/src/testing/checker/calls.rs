@@ -1,17 +1,20 @@
-//! Rule 11: a procedure gets a request once, a result says truly whether it has run, and a reply
-//! that is given in time arrives. `replies` judges that last part.
+//! Rule 11: a procedure gets a request once, and a result says truly whether it has run. `replies`
+//! judges whether a reply that is given in time arrives, and `stops` whether a service that stops
+//! answers its callers and ends promptly.
 //!
 //! The checker does not rely on the ids in messages. It groups the calls that have one caller, one
 //! target and one body, and compares how many were made with how often a procedure has run. A test
 //! whose calls have different bodies therefore gets a verdict on each of them.
 
 mod replies;
+mod stops;
+mod timeline;
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use self::replies::{Reply, Timeline};
+use self::timeline::{Reply, Timeline};
 use super::{Checker, Moment, Violation};
 use crate::call::{CallError, CallId, RequestId};
 use crate::collections::btree::BTreeMap;
@@ -98,6 +101,10 @@ impl Calls {
             CallEntry::Refused => timeline.refusals.push(at.date),
             CallEntry::Linked(id, station) => timeline.add_link(at.date, id, station),
             CallEntry::Unlinked(id) => timeline.end_link(at.date, id),
+            CallEntry::Serving(count) => timeline.services.push((at.date, count)),
+            CallEntry::LongestPause(pause) => timeline.longest_pause = pause,
+            CallEntry::Awaiting(true) => timeline.waits.push((at.date, None)),
+            CallEntry::Awaiting(false) => timeline.end_wait(at.date),
             CallEntry::Finished => _ = timeline.finished.get_or_insert(at.date),
         }
     }
@@ -118,7 +125,7 @@ impl Calls {
 }
 
 pub(super) fn check(checker: &Checker) -> Vec<Violation> {
-    let (world, mut found) = (&checker.world, Vec::new());
+    let (world, mut found) = (&checker.world, stops::check_waits(checker));
     for ((caller, target, _), group) in checker.calls.groups.iter() {
         // A caller that keeps no journal is not judged.
         if group.calls.is_empty() {
@@ -129,6 +136,7 @@ pub(super) fn check(checker: &Checker) -> Vec<Violation> {
             .into_iter()
             .chain(group.check_results())
             .chain(replies::check(checker, group))
+            .chain(stops::check_call(checker, *target, group))
         {
             let (from, to) = (world.name(*caller), world.name(*target));
             found.push(Violation {

@@ -127,3 +127,61 @@ fn a_reply_is_not_owed_after_a_refusal_or_to_a_caller_whose_link_has_failed() {
         site.write(site.pump, 2, [Entry::Call(CallEntry::Refused)]);
     }));
 }
+
+#[test]
+fn a_reply_is_owed_to_a_caller_that_returns_within_three_times_a_shared_outage() {
+    for (back_at, is_owed) in [(8, true), (12, false)] {
+        let is_reported = is_timeout_reported(|site, link| {
+            let unlinked = || Entry::Call(CallEntry::Unlinked(link));
+            let linked = || Entry::Call(CallEntry::Linked(link, id("station")));
+            let pause = Entry::Call(CallEntry::LongestPause(Duration::from_secs(8)));
+            site.write(site.pump, 1, [pause, unlinked()]);
+            site.write(site.desk, 1, [unlinked()]);
+            site.write(site.pump, 3, [linked()]);
+            site.write(site.desk, back_at, [linked()]);
+        });
+        assert_eq!(is_reported, is_owed);
+    }
+}
+
+/// Both nodes are linked, and the desk makes a call that the pump never takes, and that times out.
+/// `then` adds what has happened in between.
+fn verdict_on_stop(then: impl FnOnce(&mut Scene, LinkId)) -> String {
+    let (mut site, (call, _, link)) = (Scene::new(), ids());
+    let linked = CallEntry::Linked(link, id("station"));
+    let began = CallEntry::Began(call, id("pump"), BODY, TIMEOUT);
+    let serving = [linked.clone(), CallEntry::Serving(1)];
+    site.write(site.pump, 0, serving.map(Entry::Call));
+    site.write(site.desk, 0, [linked, began].map(Entry::Call));
+    then(&mut site, link);
+    let ended = CallEntry::Ended(call, Err(CallError::TimedOut));
+    site.write(site.desk, 30, [Entry::Call(ended)]);
+    site.verdict(11)
+}
+
+#[test]
+fn a_service_that_stops_owes_an_answer_unless_its_link_ends_before_its_finish() {
+    assert_eq!(verdict_on_stop(|_, _| {}), "");
+    for finishes in [false, true] {
+        let verdict = verdict_on_stop(|site, link| {
+            site.write(site.pump, 1, [Entry::Call(CallEntry::Serving(0))]);
+            let finished = finishes.then_some(Entry::Call(CallEntry::Finished));
+            site.write(site.pump, 2, finished);
+            site.write(site.pump, 2, [Entry::Call(CallEntry::Unlinked(link))]);
+        });
+        assert_eq!(verdict.contains("its target stopped serving"), finishes);
+    }
+}
+
+#[test]
+fn a_finish_may_wait_long_for_its_callers_only_if_a_link_has_failed() {
+    for (until, is_cut, is_reported) in [(3, false, false), (20, false, true), (20, true, false)] {
+        let verdict = verdict_on_stop(|site, link| {
+            site.write(site.pump, 1, [Entry::Call(CallEntry::Awaiting(true))]);
+            let unlinked = is_cut.then_some(Entry::Call(CallEntry::Unlinked(link)));
+            site.write(site.pump, 2, unlinked);
+            site.write(site.pump, until, [Entry::Call(CallEntry::Awaiting(false))]);
+        });
+        assert_eq!(verdict.contains("to wait for its callers"), is_reported);
+    }
+}

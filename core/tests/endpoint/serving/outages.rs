@@ -1,8 +1,13 @@
-use tidings::ClientLimits;
-use tidings::call::{CallError, MAX_BODY};
-use tidings::testbed::{Setup, Testbed};
+use tidings::call::{CallError, MAX_BODY, MAX_TIMEOUT};
+use tidings::endpoint::Endpoint;
+use tidings::testbed::{Host, Setup, Testbed};
+use tidings::{ClientLimits, LinkState, Sources};
 
 use super::{SECOND, Site, TIMEOUT};
+
+fn has_link(bed: &mut Testbed, node: Host) -> bool {
+    bed.with(node, |node, _| node.client().status().links[0].state) == LinkState::Up
+}
 
 #[test]
 fn a_reply_waits_for_a_link() {
@@ -98,4 +103,74 @@ fn replies_beyond_the_limit_end_with_their_link_and_are_counted() {
     site.bed.restore(site.pump);
     assert_eq!(site.answers_lost(), 7);
     assert_eq!(site.last_results().iter().flatten().count(), 63);
+}
+
+#[test]
+fn a_reply_waits_for_a_caller_that_reconnects_after_its_service() {
+    let mut site = Site::new();
+    site.call(1, TIMEOUT);
+    site.bed.cut(site.pump);
+    site.bed.cut(site.desk);
+    site.answer_all();
+    site.bed.run_for(3 * SECOND);
+    site.bed.restore(site.pump);
+    site.finish();
+    let pump = site.pump;
+    let is_linked = |bed: &mut Testbed| has_link(bed, pump);
+    assert!(site.bed.run_until(TIMEOUT, is_linked));
+    site.bed.restore(site.desk);
+    assert_eq!(site.last_results(), [Ok(())]);
+}
+
+#[test]
+fn a_reply_waits_only_briefly_for_a_caller_that_does_not_return() {
+    let mut site = Site::new();
+    site.call(1, TIMEOUT);
+    site.bed.stop(site.desk);
+    site.bed.restart(site.bed.station(0));
+    site.answer_all();
+    site.finish();
+    // The outage lasts for at most 750 ms.
+    assert!(!site.has_finished_within(SECOND));
+    assert!(site.has_finished_within(4 * SECOND));
+}
+
+#[test]
+fn finish_does_not_wait_for_a_station_that_was_absent_when_the_request_came() {
+    let mut bed = Testbed::new(Setup::open().stations(3));
+    let nodes = [bed.add_node(), bed.add_node()];
+    let mut site = Site::on(bed, nodes);
+    site.bed.stop(site.bed.station(2));
+    site.bed.run_for(5 * SECOND);
+    site.call(1, TIMEOUT);
+    site.bed.stop(site.desk);
+    site.answer_all();
+    site.finish();
+    assert!(site.has_finished_within(SECOND));
+}
+
+#[test]
+fn a_link_that_leaves_a_reply_unanswered_ends_after_35_seconds() {
+    // In the second case, the answer to a subscription comes after the reply has left.
+    for brings_more in [false, true] {
+        let mut site = Site::new();
+        site.call(1, MAX_TIMEOUT);
+        let request = site.take_requests().remove(0);
+        site.bed.delay(site.pump, SECOND);
+        if brings_more {
+            let read = |node: &mut Endpoint, now| node.read(now, "demo/a", Sources::Open);
+            site.bed.with(site.pump, read).unwrap();
+        }
+        site.bed.run_for(SECOND);
+        site.reply(&request, b"").unwrap();
+        site.bed.run_for(SECOND * 3 / 2);
+        site.bed.delay(site.pump, MAX_TIMEOUT);
+        let pump = site.pump;
+        let has_ended = |bed: &mut Testbed| !has_link(bed, pump);
+        assert!(!site.bed.run_until(30 * SECOND, has_ended));
+        assert!(site.bed.run_until(7 * SECOND, has_ended));
+        site.bed.cut(pump);
+        site.bed.restore(pump);
+        assert_eq!(site.results(), [Ok(())]);
+    }
 }

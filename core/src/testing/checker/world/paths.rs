@@ -5,6 +5,8 @@ use crate::{Duration, NodeId, WallMs};
 
 /// The longest delay, in each direction, of a path that counts as clear.
 const CLEAR_DELAY: Duration = Duration::from_secs(1);
+/// The same for a path that counts as near. A service that stops waits only briefly for answers.
+const NEAR_DELAY: Duration = Duration::from_millis(200);
 
 /// The paths that a fault affects.
 #[derive(Clone, Copy, Debug)]
@@ -33,22 +35,44 @@ impl World {
 
     /// Whether two hosts have run from `from` to `to`, with at most a short delay between them.
     pub(crate) fn was_clear(&self, path: [NodeId; 2], from: WallMs, to: WallMs) -> bool {
+        self.longest_delay(path, from, to)
+            .is_some_and(|delay| delay <= CLEAR_DELAY)
+    }
+
+    /// Like [`was_clear`](Self::was_clear), with a shorter delay.
+    pub(crate) fn was_near(&self, path: [NodeId; 2], from: WallMs, to: WallMs) -> bool {
+        self.longest_delay(path, from, to)
+            .is_some_and(|delay| delay <= NEAR_DELAY)
+    }
+
+    /// Returns `None` if nothing could pass for some of that time.
+    fn longest_delay(&self, path: [NodeId; 2], from: WallMs, to: WallMs) -> Option<Duration> {
         let mut obstacles = self.faults.iter().filter(|it| {
             matches!(it.fault, Fault::Outage | Fault::Restore(_))
                 && it.from <= to
                 && it.to.is_none_or(|end| from < end)
                 && it.reach.is_none_or(|reach| reach.covers(path))
         });
-        let delay = obstacles.try_fold(Duration::ZERO, |sum, it| sum.checked_add(it.reach?.delay?));
-        delay.is_some_and(|delay| delay <= CLEAR_DELAY)
+        obstacles.try_fold(Duration::ZERO, |sum, it| sum.checked_add(it.reach?.delay?))
     }
 
     /// Whether the stations have surely had their links with each other, and with `node`, from
     /// `from` to `to`.
     pub(crate) fn was_mesh_clear(&self, node: NodeId, from: WallMs, to: WallMs) -> bool {
-        let (hosts, from) = (self.stations_and(&[node]), from.saturating_sub(RECOVERY_MS));
-        hosts.iter().enumerate().all(|(index, host)| {
-            (hosts[..index].iter()).all(|other| self.was_clear([*host, *other], from, to))
-        })
+        let from = from.saturating_sub(RECOVERY_MS);
+        self.all_paths(node, |path| self.was_clear(path, from, to))
+    }
+
+    /// Like [`was_mesh_clear`](Self::was_mesh_clear), with a shorter delay.
+    pub(crate) fn was_mesh_near(&self, node: NodeId, from: WallMs, to: WallMs) -> bool {
+        self.was_mesh_clear(node, from, to)
+            && self.all_paths(node, |path| self.was_near(path, from, to))
+    }
+
+    /// Whether each path among the stations and `node` passes a test.
+    fn all_paths(&self, node: NodeId, test: impl Fn([NodeId; 2]) -> bool) -> bool {
+        let hosts = self.stations_and(&[node]);
+        let mut each = hosts.iter().enumerate();
+        each.all(|(index, host)| hosts[..index].iter().all(|other| test([*host, *other])))
     }
 }
