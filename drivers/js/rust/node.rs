@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use js_sys::{Array, Uint8Array};
 use tidings::internal::called_at;
-use tidings::internal::node::ReplyWait;
+use tidings::internal::node::{ReplyWait, SendWait};
 use tidings::{Accepted, Client, LinkState, Publish, Refusal, StationRef};
 use tidings_common::NodeError;
 use tidings_common::files::NodeConfig;
@@ -228,6 +228,23 @@ impl Node {
     pub fn stop_serving(&self) {
         self.0
             .with_client(|client, now| ReplyWait::new(client).poll(client, now));
+    }
+
+    /// The step that waits until the calls of `send` `have_ended`, or the node has been without a
+    /// link for too long.
+    #[wasm_bindgen(js_name = awaitSends)]
+    pub fn await_sends(&self, have_ended: js_sys::Function) -> Step {
+        let (node, mut wait) = (self.0.clone(), SendWait::default());
+        let mut is_over = move || {
+            have_ended
+                .call0(&JsValue::NULL)
+                .is_ok_and(|it| it.is_truthy())
+                || node.poll_client(|client, now| wait.gives_up(client, now))
+        };
+        Step::new(async move {
+            until(|| is_over().then_some(())).await;
+            Ok(JsValue::NULL)
+        })
     }
 
     /// The step that waits for the replies and flushes. The node then refuses further replies.

@@ -58,6 +58,8 @@ export class Node extends Opaque implements AsyncDisposable {
   readonly #parts = new Parts();
   /** The number of `send` and `clear` calls without an outcome. */
   #sending = 0;
+  /** The calls of `submit` that have not returned. */
+  #submitting = 0;
   #closing: Promise<void> | undefined;
 
   /** @internal */
@@ -108,7 +110,12 @@ export class Node extends Opaque implements AsyncDisposable {
    */
   async submit(topic: string, payload: unknown, options: SendOptions = {}): Promise<void> {
     if (this.#closing) return rejectAsClosed();
-    await this.#offer(topic, payload, options, true);
+    this.#submitting += 1;
+    try {
+      await this.#offer(topic, payload, options, true);
+    } finally {
+      this.#submitting -= 1;
+    }
   }
 
   /** Waits for the outcome of everything submitted so far. Each failure is reported once. */
@@ -200,8 +207,9 @@ export class Node extends Opaque implements AsyncDisposable {
    * Waits for the outcomes of all publications, and closes the node with its readers and services.
    * It rejects like {@link flush}, and the node is closed all the same.
    *
-   * The node stops serving at once, and the callers of unread requests get `no_responder`. It waits
-   * for each reply that is given before it closes, but not for a request that you still hold.
+   * The node stops serving at once, and the callers of requests that you have not taken get
+   * `no_responder`. It waits for each reply that is given before it closes, but not for a request
+   * that you still hold. Without any link, it waits at most 5 s for an earlier {@link send}.
    */
   async close(options: CloseOptions = {}): Promise<void> {
     checkOptions(options, ["timeout"]);
@@ -229,8 +237,10 @@ export class Node extends Opaque implements AsyncDisposable {
     const settle = async () => {
       // `finish` does this too, but it must come after the publications that wait in line.
       engine.node.stopServing();
-      await engine.until(() => (this.#sending === 0 ? null : undefined), signal);
-      await this.#outbox.drained(signal);
+      const haveEnded = () => this.#sending === 0;
+      await engine.run(engine.node.awaitSends(haveEnded), signal);
+      // A `send` for which `close` has stopped waiting may still be in line.
+      if (this.#submitting > 0) await this.#outbox.drained(signal);
       await this.#finish(timeout, signal);
     };
     await settle().catch(note);

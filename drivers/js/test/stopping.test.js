@@ -114,3 +114,28 @@ it("the replies of a busy service leave while further requests are queued", asyn
   Promise.allSettled(range(25).map(call));
   await eventually(() => replies === 5);
 });
+
+it("close refuses the requests that are still on their way", async (t) => {
+  const { address } = await station(t);
+  const target = await opened(t, await distant(t, address, 300));
+  const caller = await opened(t, address);
+  await target.serve("demo", "p");
+  const call = () => caller.call("demo", target.id, "p").catch((error) => error.reason);
+  const reasons = Promise.all(range(50).map(call));
+  await target.close();
+  assert.deepEqual(new Set(await reasons), new Set(["no_responder"]));
+});
+
+it("close waits only briefly for a send without a link", async (t) => {
+  const server = await station(t);
+  const node = await opened(t, server.address);
+  t.mock.method(console, "warn", () => {});
+  await server.kill();
+  await eventually(() => node.links[0].state !== "up");
+  const refused = assert.rejects(node.send("demo/a", 1), { code: "not_accepted" });
+  const began = performance.now();
+  await node.close();
+  // It waits for 5 s, and not for a minute. The margin is for a busy host.
+  assert.ok(performance.now() - began < 30_000);
+  await refused;
+});

@@ -143,10 +143,11 @@ impl Node {
 
     /// Flushes for up to a minute, or for longer while a slow link advances, and closes the node.
     ///
-    /// The node stops serving at once, and the callers of unread requests get `NoResponder`. It
+    /// The node stops serving at once, and the callers of all other requests get `NoResponder`. It
     /// waits for each reply that is given before it closes, and logs how many no station has
     /// answered. It does not wait for a request that you still hold, so answer those first. It also
-    /// waits for each earlier [`send`](Self::send), whose thread alone gets the outcome.
+    /// waits for each earlier [`send`](Self::send), whose thread alone gets the outcome. Without
+    /// any link, it waits at most 5 s for those.
     ///
     /// It first drains an outbox while connecting, pulling a key or sending makes progress. What is
     /// left is logged, and waits for the next run.

@@ -222,9 +222,12 @@ impl Node {
     fn send_request(&self, node: &tidings_mio::Node, request: Publish) -> PyResult<Step> {
         if steps::uses_outbox(node, &request) {
             let step = Step::new(&self.node, |node| async move {
-                let _send = steps::begin_send(&node);
-                let stored = until(&node, steps::store(&node, request)).await?;
-                Ok(Accepted::from(stored))
+                let send = steps::begin_send(&node);
+                send.watch(until(&node, steps::submit(&node, request)))
+                    .await?;
+                send.handle_stored();
+                until(&node, steps::synced(&node)).await?;
+                Ok(Accepted::from(tidings::Accepted::Stored))
             });
             return Ok(step?.awaiting(Awaited::Disk));
         }
@@ -232,7 +235,9 @@ impl Node {
         let awaited = Awaited::Outcome(Arc::clone(&is_taken));
         let step = Step::new(&self.node, |node| async move {
             let send = steps::begin_send(&node);
-            let pending = until(&node, steps::enqueue(&node, request)).await?;
+            let pending = send
+                .watch(until(&node, steps::enqueue(&node, request)))
+                .await?;
             send.handle_taken(pending.ticket());
             is_taken.store(true, Ordering::Relaxed);
             let mut step = steps::outcome(&node);

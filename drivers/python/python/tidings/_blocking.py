@@ -210,9 +210,10 @@ class Node(BaseNode):
     def close(self, timeout: Duration | None = None) -> None:
         """Flushes for up to a minute, and closes the node with its readers and services.
 
-        The node stops serving at once, and the callers of unread requests get "no_responder". It
-        waits for each earlier `send`, and for each reply that is given before it closes. It does
-        not wait for a request that you still hold, so answer those first.
+        The node stops serving at once, and the callers of requests that you have not taken get
+        "no_responder". It waits for each reply that is given before it closes, but not for a
+        request that you still hold, so answer those first. It also waits for each earlier `send`,
+        but for at most 5 s without a link, and not for one that a signal handler has interrupted.
 
         It first drains an outbox while that makes progress, and for 2 s if it cannot. What is left
         is logged, and waits for the next run. `timeout` limits both together.
