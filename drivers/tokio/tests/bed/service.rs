@@ -3,6 +3,8 @@
 #[expect(dead_code, reason = "the tests replace its `main`")]
 #[path = "../../examples/service.rs"]
 mod example;
+mod load;
+mod sends;
 
 use tidings::call::{Call, CallError};
 use tidings::{RealmId, Sources};
