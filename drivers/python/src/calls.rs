@@ -1,7 +1,7 @@
 //! Request and reply for Python: calling a procedure of another node, and serving one.
 
 use pyo3::prelude::*;
-use pyo3::types::PyBytes;
+use pyo3::types::{PyBytes, PyTuple};
 use tidings::RealmId;
 use tidings::call::{Call, CallError};
 use tidings_common::node::{self as steps, Driver};
@@ -71,7 +71,8 @@ fn next_call(service: &Owned<OpenService<Node>>) -> Option<Option<IncomingCall>>
     Some(Some(service.incoming(request)))
 }
 
-/// A call that awaits its reply. Dropping it unanswered fails the call.
+/// A call that awaits its reply. Leaving its `with` block unanswered fails the call, and so does
+/// dropping it.
 #[pyclass(frozen, module = "tidings")]
 pub(crate) struct Request {
     /// The id of the node that signed the request. The service decides whether it may call.
@@ -110,6 +111,16 @@ impl Request {
     /// Like `reply`, but the caller gets a `CallError` with this text.
     fn fail(&self, text: &str) -> PyResult<bool> {
         self.answer(|call| call.fail(text))
+    }
+
+    fn __enter__(this: Bound<'_, Self>) -> Bound<'_, Self> {
+        this
+    }
+
+    /// The caller does not get the text of an exception, which may hold a secret.
+    #[pyo3(signature = (*_error))]
+    fn __exit__(&self, _error: &Bound<'_, PyTuple>) {
+        drop(self.call.take());
     }
 
     fn __repr__(&self) -> String {

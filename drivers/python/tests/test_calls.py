@@ -60,3 +60,16 @@ def test_a_reply_that_cannot_leave_returns_false(node, ask):
     request = service.next(PATIENCE)
     node.close()
     assert request.reply(b"late") is False
+
+
+def test_a_with_block_fails_the_call_that_it_leaves_unanswered(node, ask):
+    service = node.serve("demo", "p")
+    reply = ask()
+    with pytest.raises(KeyError), service.next(PATIENCE) as request:
+        raise KeyError("a secret")
+    assert reply.exception().text == "the procedure sent no reply"
+    assert request.time_left == 0
+    reply = ask()
+    with service.next(PATIENCE) as request:
+        request.reply(b"done")
+    assert reply.result() == b"done"
