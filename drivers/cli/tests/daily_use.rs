@@ -7,6 +7,7 @@ mod audits;
 mod clearing;
 mod clocks;
 mod data;
+mod deploys;
 mod derived_keys;
 mod distributor;
 mod end_to_end;

@@ -2,7 +2,11 @@
 
 import asyncio
 import platform
+import signal
+import sys
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
@@ -12,6 +16,8 @@ from relay import Relay
 
 import tidings
 from tidings import aio
+
+SERVICE = Path(__file__).parents[1] / "examples/service.py"
 
 
 @pytest.fixture
@@ -100,3 +106,91 @@ def test_a_service_gets_no_request_that_expired_while_it_slept(station, ask, scr
     with pytest.raises(tidings.CallError) as raised:
         expired.result()
     assert raised.value.reason == "busy"
+
+
+def test_no_call_fails_while_the_example_service_is_replaced_twenty_times(team, spawn):
+    def start():
+        service = spawn(sys.executable, SERVICE, "alice/node.toml")
+        return service, service.expect("serving as")
+
+    def keep_calling():
+        while not is_over.is_set():
+            try:
+                replies.append(bob.call("demo", target, "shout", b"hello", timeout=PATIENCE / 2))
+            except tidings.CallError as error:
+                assert error.reason == "no_responder"
+                time.sleep(0.1)
+
+    def await_replies():
+        wanted = len(replies) + 40
+        until(lambda: len(replies) >= wanted)
+
+    (service, target), replies, is_over = start(), [], threading.Event()
+    with tidings.open("bob/node.toml") as bob, ThreadPoolExecutor(20) as pool:
+        callers = [pool.submit(keep_calling) for _ in range(20)]
+        try:
+            for _ in range(20):
+                await_replies()
+                service.signal(signal.SIGTERM)
+                service.finish()
+                service, _ = start()
+        finally:
+            is_over.set()
+        for caller in callers:
+            caller.result()
+        with pytest.raises(tidings.CallError, match="sent no reply"):
+            bob.call("demo", target, "shout", b"\xff")
+        assert bob.call("demo", target, "shout", b"hello") == b"HELLO"
+    assert set(replies) == {b"HELLO"}
+
+
+# `finish` used to take a minute in these cases. The margin is for a busy host.
+PROMPTLY = 20
+
+CLOSES_IN_ITS_HANDLER = """
+    import signal, sys, tidings
+    node = tidings.open(sys.argv[1], key="key", outbox="outbox")
+    def stop(*_):
+        node.close()
+        sys.exit()
+    signal.signal(signal.SIGTERM, stop)
+    node.send("demo/a", 0)
+    print("sending")
+    while True:
+        node.send("demo/a", 1)
+"""
+STOPS_ITS_LOOP = """
+    import asyncio, signal, sys, tidings
+    async def main():
+        node = await tidings.aio.open(sys.argv[1], key="key", outbox="outbox")
+        print("sending")
+        while True:
+            await node.send("demo/a", 1)
+    loop = asyncio.new_event_loop()
+    loop.add_signal_handler(signal.SIGTERM, loop.stop)
+    task = loop.create_task(main())
+    loop.run_forever()
+"""
+
+
+@pytest.mark.parametrize("code", [CLOSES_IN_ITS_HANDLER, STOPS_ITS_LOOP], ids=["thread", "task"])
+def test_close_does_not_wait_for_a_send_that_a_signal_has_interrupted(station, key, script, code):
+    sensor = script(code, station.address)
+    sensor.expect("sending")
+    time.sleep(0.2)
+    began = time.monotonic()
+    sensor.signal(signal.SIGTERM)
+    sensor.finish()
+    assert time.monotonic() - began < PROMPTLY
+
+
+def test_close_waits_only_briefly_for_a_send_without_a_link(station, node):
+    station.close()
+    until(lambda: node.links[0].state != "up")
+    with ThreadPoolExecutor() as pool:
+        send = pool.submit(node.send, "demo/a", 1)
+        time.sleep(0.2)
+        began = time.monotonic()
+        node.close()
+        assert time.monotonic() - began < PROMPTLY
+        assert isinstance(send.exception(), tidings.NotAccepted | tidings.Closed)
