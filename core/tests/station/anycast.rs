@@ -160,3 +160,16 @@ fn a_closed_mailbox_keeps_its_requests_for_a_minute() {
         assert_eq!(held > 0, is_held);
     }
 }
+
+#[test]
+fn the_requests_for_a_closed_mailbox_end_with_its_link() {
+    let (mut station, mut target) = close_mailboxes();
+    let goodbye = Frame::Goodbye(wire::Goodbye {
+        reason: tidings::code::CloseReason::Normal,
+        detail: "",
+    });
+    assert!(target.frame(&mut station, at(1), &goodbye).is_ok());
+    for line in ["request_bytes", "ones_bytes"] {
+        assert_eq!(station.memory().line(line).unwrap().used, 0, "{line}");
+    }
+}

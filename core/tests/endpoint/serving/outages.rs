@@ -1,7 +1,7 @@
 use tidings::call::{CallError, MAX_BODY, MAX_TIMEOUT};
 use tidings::endpoint::Endpoint;
 use tidings::testbed::{Host, Setup, Testbed};
-use tidings::{ClientLimits, LinkState, Sources};
+use tidings::{ClientLimits, LinkState};
 
 use super::{SECOND, Site, TIMEOUT};
 
@@ -151,15 +151,15 @@ fn finish_does_not_wait_for_a_station_that_was_absent_when_the_request_came() {
 
 #[test]
 fn a_link_that_leaves_a_reply_unanswered_ends_after_35_seconds() {
-    // In the second case, the answer to a subscription comes after the reply has left.
+    // In the second case, the answer to a publication comes after the reply has left.
     for brings_more in [false, true] {
         let mut site = Site::new();
         site.call(1, MAX_TIMEOUT);
         let request = site.take_requests().remove(0);
         site.bed.delay(site.pump, SECOND);
         if brings_more {
-            let read = |node: &mut Endpoint, now| node.read(now, "demo/a", Sources::Open);
-            site.bed.with(site.pump, read).unwrap();
+            let submit = |node: &mut Endpoint, now| node.submit(now, "demo/a", &1);
+            site.bed.with(site.pump, submit).unwrap();
         }
         site.bed.run_for(SECOND);
         site.reply(&request, b"").unwrap();

@@ -1,8 +1,8 @@
 //! A service that stops while requests are on their way to it.
 
+use tidings::Duration;
 use tidings::call::CallError;
 use tidings::testbed::{Setup, Testbed};
-use tidings::{Duration, StationLimits};
 
 use super::{PROCEDURE, SECOND, Site, TIMEOUT, realm};
 
@@ -111,24 +111,4 @@ fn a_service_that_begins_during_a_stop_takes_the_requests_on_their_way() {
     site.bed.run_for(5 * SECOND);
     site.answer_all();
     assert_eq!(site.last_results(), vec![Ok(()); 100]);
-}
-
-#[test]
-fn a_station_frees_the_requests_of_a_target_that_loses_its_link_while_it_stops() {
-    let mut limits = StationLimits::default();
-    limits.ones_per_link = 4;
-    let mut bed = Testbed::new(Setup::open().configure(move |it| it.limits(limits.clone())));
-    let nodes = [bed.add_node(), bed.add_node()];
-    let mut site = Site::on(bed, nodes);
-    site.bed.delay(site.pump, ONE_WAY);
-    site.stop_serving();
-    // These come just before the `unsubscribe`, and exceed what the link holds in transit.
-    site.bed.run_for(5 * ONE_WAY - SECOND / 100);
-    site.call(300, TIMEOUT);
-    site.bed.run_for(SECOND / 50);
-    assert!(site.station_uses("request_bytes") > 0 && site.station_uses("ones_bytes") > 0);
-    site.bed.cut(site.pump);
-    for line in ["request_bytes", "ones_bytes"] {
-        assert_eq!(site.station_uses(line), 0, "{line}");
-    }
 }
