@@ -55,7 +55,7 @@
 //! use, and keeps every value of the map until it has read a copy back.
 //!
 //! In 200 runs of `tests/store/brown_outs.rs`, on a simulated chip with such faults, each of about
-//! 23,000 stored readings arrived once, through about 6,500 power cuts.
+//! 23,000 stored readings arrived once, through about 7,000 power cuts.
 //!
 //! These faults are beyond it:
 //!

@@ -97,6 +97,11 @@ impl Map {
         }
         for advances in 0.. {
             self.finish_move(chip, &mut index, head).await?;
+            // Thinning goes first, because the item can still go to a later page. The rest of the
+            // lap does without it, so that one of its pages is sure to have room.
+            if advances <= 1 {
+                self.thin_next_source(chip, &mut index, head).await?;
+            }
             if chip.push(head, &item).await? {
                 break;
             }
@@ -111,7 +116,6 @@ impl Map {
         }
         let page = head;
         index.set(Place { key, page, size });
-        self.thin_next_source(chip, &mut index, head).await?;
         self.index = Some(index);
         Ok(())
     }
