@@ -361,6 +361,11 @@ impl Endpoint {
 impl Endpoint {
     /// Runs the timers, and returns the next step.
     pub fn poll(&mut self, now: Now) -> Step<'_> {
+        self.poll_until(now, &|_| None)
+    }
+
+    /// Like `poll`. A wait also ends at `deadline`, which sees the client after its timers.
+    fn poll_until(&mut self, now: Now, deadline: &dyn Fn(&Client) -> Option<Instant>) -> Step<'_> {
         log_call!(self.log, polled(now));
         // An attempt can cause work even if it fails, such as a request for keys.
         let mut has_retried = false;
@@ -412,7 +417,8 @@ impl Endpoint {
         if let Next::Item(reader, Item::Notice(notice)) = &next {
             self.positions.handle_notice(*reader, notice);
         }
-        let step = self.links.step(now, next, self.deadline(now));
+        let deadline = soonest(self.deadline(now), deadline(self.client()));
+        let step = self.links.step(now, next, deadline);
         log_call!(self.log, returned(&step));
         step
     }

@@ -41,6 +41,10 @@ impl StoredOutcomes {
         self.wake();
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.settled.is_empty()
+    }
+
     pub(crate) fn take(&mut self, waker: &Waker) -> Vec<Settled> {
         self.waker = Some(waker.clone());
         core::mem::take(&mut self.settled)

@@ -404,9 +404,7 @@ impl Outbox {
     /// none to take.
     fn advance_records(&mut self, client: &mut Client, now: Now) -> bool {
         if !self.slots.is_quiet() {
-            // The sender runs only while the store has all of its changes. So no fact is sent
-            // before its signature is stored.
-            if !self.slots.may_sign() || self.is_removing() {
+            if !self.may_send() {
                 return false;
             }
             if (self.sending).advance(client, now, &mut self.window, &mut self.slots) {
@@ -434,8 +432,13 @@ impl Outbox {
     }
 
     fn poll_node<'a>(&mut self, node: &'a mut Endpoint, now: Now) -> Step<'a> {
-        self.sending.clear_news();
-        let mut wait = match node.poll(now) {
+        let may_send = self.may_send();
+        let for_news = |it: &Client| {
+            self.sending
+                .news_deadline(it, now.mono)
+                .filter(|_| may_send)
+        };
+        let mut wait = match node.poll_until(now, &for_news) {
             Step::Wait(wait) => wait,
             Step::Finished if let Some(deadline) = self.wait_for_store(now.mono) => Wait {
                 deadline,
@@ -445,7 +448,7 @@ impl Outbox {
             other => return other,
         };
         let own = [
-            self.sending.deadline(now.mono),
+            self.sending.deadline(),
             self.slots.deadline(now),
             // An expiry is worth waking for only if a new fact needs the room.
             (self.window.next_expiry()).filter(|_| self.requests.is_full()),
@@ -463,6 +466,12 @@ impl Outbox {
         let is_storing = !self.intake.is_empty() && !self.requests.is_full();
         let is_busy = is_storing || self.is_removing() || self.requests.is_open();
         (is_busy && now < finish_by).then_some(finish_by)
+    }
+
+    /// The sender runs only while the store has all of its changes. So no fact is sent before its
+    /// signature is stored.
+    fn may_send(&self) -> bool {
+        self.is_started && self.slots.may_sign() && !self.is_removing()
     }
 
     fn is_removing(&self) -> bool {

@@ -8,11 +8,7 @@
 //! batch's proofs out of the slots, and its attempts at a refused fact slow down further than on a
 //! disk.
 
-use alloc::sync::Arc;
-use alloc::task::Wake;
 use alloc::vec::Vec;
-use core::sync::atomic::AtomicBool;
-use core::sync::atomic::Ordering::Relaxed;
 use core::task::Waker;
 
 use super::requests::LONGEST_PAUSE;
@@ -34,17 +30,6 @@ pub(super) struct Sending {
     sender: Sender,
     /// Whether the sender's last commit has waited for a failing store.
     was_stalled: bool,
-    news: Arc<News>,
-}
-
-/// Whether the client has an outcome for the sender, or its links have changed.
-#[derive(Debug, Default)]
-struct News(AtomicBool);
-
-impl Wake for News {
-    fn wake(self: Arc<Self>) {
-        self.0.store(true, Relaxed);
-    }
 }
 
 impl Sending {
@@ -52,7 +37,6 @@ impl Sending {
         Self {
             sender: Sender::new(now),
             was_stalled: false,
-            news: Arc::default(),
         }
     }
 
@@ -80,8 +64,8 @@ impl Sending {
         if !client.is_open() {
             self.sender.close();
         }
-        let waker = Waker::from(self.news.clone());
-        self.sender.drive(client, now, &waker);
+        // `news_deadline` takes the place of a waker.
+        self.sender.drive(client, now, Waker::noop());
         let answer = match self.sender.poll_request() {
             Some(Request::Find(from)) => Answer::Found(find(window, now, from)),
             Some(Request::Load(load)) => {
@@ -159,17 +143,17 @@ impl Sending {
         }
     }
 
-    /// Call it before polling the endpoint, which can cause news without returning a step for them.
-    pub(super) fn clear_news(&self) {
-        self.news.0.store(false, Relaxed);
+    /// When the sender must run again for an outcome, or because its link has begun or ended. The
+    /// endpoint's timers can cause those without a step.
+    pub(super) fn news_deadline(&self, client: &Client, now: Instant) -> Option<Instant> {
+        let has_link = client.is_open() && client.has_link();
+        let has_news = client.has_settled_stored() || has_link != self.has_link();
+        has_news.then(|| now.saturating_add(SOON))
     }
 
-    /// When the sender must run again. That can be in the past while the store is behind.
-    pub(super) fn deadline(&self, now: Instant) -> Option<Instant> {
-        match self.news.0.load(Relaxed) {
-            true => Some(now.saturating_add(SOON)),
-            false => self.sender.poll_timeout(),
-        }
+    /// When the sender's own timers are due. That can be in the past while the store is behind.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.sender.poll_timeout()
     }
 }
 
