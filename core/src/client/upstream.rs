@@ -200,7 +200,7 @@ impl Upstream {
         request.pending.is_none().then_some(request.start_offset)
     }
 
-    /// The time up to which the one station of a view's subscription has proved its stream complete.
+    /// The time up to which the station of a view's subscription has proved its stream complete.
     pub(super) fn floor(&self, reader: SubscriptionId) -> Option<crate::WallMs> {
         let request = self.of_reader(reader)?.requests.values().next()?;
         Some(request.history?.floor)

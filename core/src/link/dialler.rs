@@ -6,10 +6,11 @@
 //! until the station is removed or the dialler is closed. The last errors stay for the owner's
 //! status.
 //!
-//! If a station's name does not resolve, or another key answers there, its address is *misdirected*.
-//! That is normal for a spare station, so a further attempt is unlikely to help, and each costs a
-//! lookup or a handshake. While a client has another link, each such failure therefore doubles its
-//! wait, up to `MAX_MISDIRECTED_WAIT`. When its last link ends, it dials those stations at once.
+//! If a station's name does not resolve, or another key answers there, its address is
+//! *misdirected*. That is normal for a spare station, so a further attempt is unlikely to help, and
+//! each costs a lookup or a handshake. While a client has another link, each such failure therefore
+//! doubles its wait, up to `MAX_MISDIRECTED_WAIT`. When its last link ends, it dials those stations
+//! at once.
 //!
 //! Each station also has the [`Growth`] of a client's timeouts. Those of a dial return to their
 //! defaults here, when a link has lasted.

@@ -1,8 +1,5 @@
 //! Tests of `Endpoint` on the test bed, and of the bed itself.
 
-// For the store of the example `logger`, which needs no `std`.
-extern crate alloc;
-
 mod application;
 mod audit;
 mod bed;

@@ -1,10 +1,11 @@
 //! Reads a stream in order, whatever headers other NATS clients have put on their messages.
 //!
-//! NATS stores any bytes as headers, and async-nats drops its whole connection at one that it cannot
-//! parse, without naming the message. So the place where a pull has failed becomes a *suspect*.
-//! Later pulls stop before it, and the consumer examines that message with a request whose answer
-//! has no headers. If the message has any, the consumer continues with such requests until it finds
-//! no more. It never parses a header, and treats the payload like that of any other message.
+//! NATS stores any bytes as headers, and async-nats drops its whole connection at one that it
+//! cannot parse, without naming the message. So the place where a pull has failed becomes a
+//! *suspect*. Later pulls stop before it, and the consumer examines that message with a request
+//! whose answer has no headers. If the message has any, the consumer continues with such requests
+//! until it finds no more. It never parses a header, and treats the payload like that of any other
+//! message.
 
 mod fetcher;
 pub(crate) mod message;

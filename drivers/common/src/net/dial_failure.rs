@@ -3,8 +3,8 @@
 //!
 //! A code is a `&'static str` on its whole way to a status, a report or `NodeError::Unreachable`,
 //! and programs compare it. A message such as "the proxy wants a password" can therefore neither
-//! replace the code nor travel beside it. Instead, each message gets its own copy of the code, which
-//! equals the others, and whose address identifies the message.
+//! replace the code nor travel beside it. Instead, each message gets its own copy of the code,
+//! which equals the others, and whose address identifies the message.
 
 use std::io::{self, ErrorKind};
 use std::sync::{Mutex, MutexGuard, PoisonError};
