@@ -5,6 +5,8 @@
 //! contain a separator or a quote, so no dialect has to be guessed. If the file is a spreadsheet
 //! with a header, `columns` first reduces its rows to that form.
 
+// The fuzz target `command` includes this file by its path, which changes where its modules lie.
+#[path = "names/odd_rows.rs"]
 mod odd_rows;
 
 use std::collections::BTreeMap;
