@@ -467,7 +467,9 @@ impl Link {
             if !self.keepalive.expire(now) {
                 return Err(self.fail(LinkError::LivenessLost));
             }
-            self.writes.start(now);
+            if self.keepalive.waits() {
+                self.writes.start(now);
+            }
         }
         Ok(())
     }

@@ -4,6 +4,10 @@
 //! When it expires, the next probe is sent, and an unanswered probe counts as missed. Other frames
 //! do not count as answers, because a peer that still writes may have stopped reading.
 //!
+//! A station makes one exception, to save a device's data: it leaves the probing to a node that
+//! probes, because such a node ends the link itself if it gets no answers. The station probes again
+//! as soon as the node's probe is late, and otherwise once in `OWN_PROBE_EVERY`.
+//!
 //! Round trips are measured from when the probe was due, because drivers report writes late.
 //!
 //! After `MAX_MISSES` consecutive misses, the `Link` ends with `LivenessLost`. When the process has
@@ -30,6 +34,13 @@ const MAX_LEAD: Duration = Duration::from_secs(2);
 /// A link keeps to its exact intervals for this many probes. A short link would save little.
 #[cfg(feature = "alloc")]
 const EXACT_PROBES: u64 = 10;
+
+/// How late a node's probe may come before its station sends one. That probe's timeout is shorter
+/// by as much, so a silent node still loses its link after three intervals.
+const MAX_LAG: Duration = Duration::from_secs(2);
+/// How often a station probes a node that probes too. It then learns the round trip.
+#[cfg(feature = "alloc")]
+const OWN_PROBE_EVERY: Duration = Duration::from_secs(3600);
 
 /// The times of an answered probe. Data that arrives after `heard` was sent after `asked`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,6 +101,8 @@ pub(super) struct Keepalive {
     missed: u8,
     answered: Option<ProbeAnswer>,
     counts: ProbeCounts,
+    /// Until then, the node's latest probe takes the place of its station's.
+    spared_until: Option<Instant>,
 }
 
 impl Keepalive {
@@ -101,6 +114,7 @@ impl Keepalive {
             missed: 0,
             answered: None,
             counts: ProbeCounts::default(),
+            spared_until: None,
         }
     }
 
@@ -115,10 +129,14 @@ impl Keepalive {
 
     /// Waits one interval with no probe outstanding.
     fn idle(&mut self, now: Instant) {
+        self.idle_for(now, self.every);
+    }
+
+    fn idle_for(&mut self, now: Instant, time: Duration) {
         self.state = State::Running {
             urgent: false,
             asked: None,
-            clock: Countdown::new(now, self.every, self.paused),
+            clock: Countdown::new(now, time, self.paused),
         };
     }
 
@@ -147,7 +165,16 @@ impl Keepalive {
     #[cfg(feature = "alloc")]
     pub(super) fn is_nearly_due(&self, now: Instant) -> bool {
         let is_near = |due: Instant| due.saturating_since(now) <= MAX_LEAD;
-        self.shares_packets() && self.deadline().is_some_and(is_near)
+        self.shares_packets() && self.spared_until.is_none() && self.deadline().is_some_and(is_near)
+    }
+
+    /// Lets a node's probe take the place of the station's next one, if the node has answered one
+    /// lately. An operator who has chosen a short interval wants every probe.
+    #[cfg(feature = "alloc")]
+    pub(super) fn handle_node_probe(&mut self, now: Instant) {
+        let is_recent = |it: ProbeAnswer| now.saturating_since(it.heard.mono) < OWN_PROBE_EVERY;
+        let is_spared = self.every >= PROBE_EVERY && self.answered.is_some_and(is_recent);
+        self.spared_until = is_spared.then(|| now.saturating_add(self.every + MAX_LAG));
     }
 
     /// Brings the next probe forward to now, unless one is under way.
@@ -173,6 +200,10 @@ impl Keepalive {
         let State::Running { urgent, asked, .. } = self.state else {
             return true;
         };
+        if let (None, Some(until)) = (asked, self.spared_until.filter(|until| now < *until)) {
+            self.idle_for(now, until.saturating_since(now));
+            return true;
+        }
         if asked.is_some() {
             self.missed += 1;
             self.counts.missed += 1;
@@ -226,10 +257,14 @@ impl Keepalive {
         if bytes < end {
             return false;
         }
+        let every = match self.spared_until.take_if(|until| *until <= since) {
+            Some(_) => self.every.saturating_sub(MAX_LAG),
+            None => self.every,
+        };
         self.state = State::Running {
             urgent,
             asked: (!answered).then_some(since),
-            clock: Countdown::new(now, timeout(self.every, urgent), self.paused),
+            clock: Countdown::new(now, timeout(every, urgent), self.paused),
         };
         if answered && urgent {
             self.idle(now);

@@ -226,6 +226,9 @@ impl<T: PendingOutput> Connections<T> {
         match *frame {
             Frame::Ping(nonce) => {
                 connection.answer(&Frame::Pong(nonce));
+                if connection.node_interval().is_some() {
+                    connection.link.keepalive.handle_node_probe(now.mono);
+                }
                 connection.add_probe_to_packet(now);
             }
             Frame::Pong(nonce) => {
