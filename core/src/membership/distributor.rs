@@ -20,6 +20,7 @@ mod config;
 mod derived;
 mod keys;
 mod pull;
+mod ranges;
 mod secret;
 mod storage;
 
@@ -38,6 +39,7 @@ use self::keys::GroupKeys;
 pub use self::pull::Pull;
 use self::pull::parts_of_range;
 pub(crate) use self::pull::{Procedure, RANGE_PERIODS, org_of};
+use self::ranges::Ranges;
 pub use self::secret::DistributorSecret;
 pub(crate) use self::storage::Answer;
 pub use self::storage::KeySnapshot;
@@ -147,6 +149,7 @@ pub(crate) struct Distributor {
     realm_key: KeyId,
     keys: GroupKeys,
     derived: DerivedKeys,
+    ranges: Ranges,
     /// Whether the run that stored the keys had a secret.
     had_secret: bool,
     /// Whether the last sweep spared expired keys because the wall clock may be wrong.
@@ -177,6 +180,7 @@ impl Distributor {
             keys,
             derived,
             had_secret: false,
+            ranges: Ranges::default(),
             are_keys_held: false,
             storage: None,
             pulls: BTreeMap::new(),
@@ -359,7 +363,11 @@ impl Distributor {
                 None => self.periods(now, pull, entropy),
             },
         };
-        let periods = periods.map_err(|reason| self.count(prefix, reason.text()))?;
+        let mut periods = periods.map_err(|reason| self.count(prefix, reason.text()))?;
+        if let (Procedure::History, KeySelector::One(id)) = (pull.procedure, pull.which) {
+            self.ranges
+                .narrow(now.mono, (pull.caller, id), &mut periods);
+        }
         let answer = Answer {
             whole: self.encode_answer(prefix, &periods),
             parts: parts_of_range(&periods, pull.which)
@@ -480,6 +488,7 @@ impl Distributor {
     ) -> Option<(Query, Option<(DiagnosticCode, &'static str)>)> {
         self.authority.handle_timeout(now.mono).then_some(())?;
         self.derived.handle_timeout(now);
+        self.ranges.sweep(now.mono);
         let has_evicted = self.keys.sweep(now);
         let were_held = core::mem::replace(&mut self.are_keys_held, self.keys.are_held(now));
         let warning = match self.are_keys_held && !were_held {

@@ -1,10 +1,10 @@
 //! Caches the old group keys that a member has fetched to decrypt history.
 //!
-//! A replay can cross many key periods, so a distributor (the key service) returns a whole *range*
-//! of them in one answer. The ranges stay here, apart from the keyring with the current keys, and
-//! never encrypt or decrypt a live publication. The archive holds at most `MAX_RANGES`, and wipes
-//! the least recently used one to make room. It wipes them all after a whole `IDLE_AFTER` without
-//! use. If a wiped key is needed later, the group requests it again.
+//! A replay can cross many key periods, so a distributor (the key service) may return a whole
+//! *range* of them in one answer. The ranges stay here, apart from the keyring with the current
+//! keys, and never encrypt or decrypt a live publication. The archive holds at most `MAX_RANGES`,
+//! and wipes the least recently used one to make room. It wipes them all after a whole `IDLE_AFTER`
+//! without use. If a wiped key is needed later, the group requests it again.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
