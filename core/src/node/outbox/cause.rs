@@ -6,7 +6,7 @@
 
 use core::fmt;
 
-use crate::code::PublishRefusal;
+use crate::code::{PublishRefusal, UnopenedReason};
 use crate::{Client, Outcome, Refusal};
 
 /// Why the rows of a topic wait.
@@ -44,6 +44,18 @@ impl Cause {
             Refusal::BadGroup => Self::NoGroup,
             Refusal::GroupPending { .. } => Self::KeysPending,
             other => Self::Local(other),
+        }
+    }
+
+    /// Whether the node lacks the membership or the permission to send the topic.
+    pub(super) fn is_denial(self) -> bool {
+        use UnopenedReason::{NotAMember, NotAuthorized};
+        match self {
+            Self::Refused(PublishRefusal::NotAllowed | PublishRefusal::NotPermitted) => true,
+            Self::Local(Refusal::Group { reason, .. }) => {
+                matches!(reason, NotAMember | NotAuthorized)
+            }
+            _ => false,
         }
     }
 

@@ -8,6 +8,10 @@
 //! sender reports a cause if it differs from the row's last one, or if it sets `silent_until`. It
 //! does not report `KeysPending`.
 //!
+//! A topic is *denied* while the node lacks the membership or the permission to send it. Only an
+//! operator can end that, so after `DENIAL_PATIENCE` the probes become rare. A new link tries at
+//! once.
+//!
 //! A long row that was *cut* by a lost link would block the next link too. So it lets the other
 //! topics go first there, for up to `HEAD_START`, and its pause grows faster.
 //!
@@ -32,6 +36,10 @@ const KEY_PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_mil
 /// Replaces `PAUSES` while stations refuse the dates of a wrong clock. The node notices when its
 /// own clock is corrected, but only a probe shows that the station's was.
 const CLOCK_PAUSES: [Duration; 2] = [PAUSES[0], Duration::from_secs(600)];
+/// How long a denied topic keeps `PAUSES`. A new member's records may still be on their way.
+const DENIAL_PATIENCE: Duration = Duration::from_secs(600);
+/// The pause before each later probe.
+const DENIED_PAUSE: Duration = Duration::from_secs(300);
 /// Replaces `PAUSES` for a cut row, of which each attempt may waste a whole link.
 const CUT_PAUSES: [Duration; 2] = CLOCK_PAUSES;
 const CUT_FACTOR: u32 = 8;
@@ -53,7 +61,15 @@ struct Hold {
     cut_pause: Duration,
     /// Whether the last attempt has found the keys under way.
     awaits_keys: bool,
+    /// Since when the queue has been denied. This outlasts a row that expires meanwhile.
+    denied_since: Option<Instant>,
     probe_at: Instant,
+}
+
+impl Hold {
+    fn is_long_denied(&self, now: Instant) -> bool {
+        (self.denied_since).is_some_and(|since| now.saturating_since(since) >= DENIAL_PATIENCE)
+    }
 }
 
 /// How many rows of a queue may enter the window.
@@ -80,22 +96,29 @@ pub(super) struct Holds {
 impl Holds {
     /// Holds a queue at `row`. Returns whether the cause must be reported.
     pub(super) fn insert(&mut self, now: Instant, queue: QueueId, row: u64, cause: Cause) -> bool {
-        let earlier = self.by_queue.remove(&queue).filter(|hold| hold.row == row);
-        let mut hold = earlier.unwrap_or(Hold {
+        let earlier = self.by_queue.remove(&queue);
+        let denied_since = earlier.as_ref().and_then(|hold| hold.denied_since);
+        let mut hold = earlier.filter(|hold| hold.row == row).unwrap_or(Hold {
             row,
             cause: None,
             pause: Duration::ZERO,
             key_pause: Duration::ZERO,
             cut_pause: Duration::ZERO,
             awaits_keys: false,
+            denied_since,
             probe_at: now,
         });
+        if cause != Cause::KeysPending {
+            hold.denied_since = cause.is_denial().then(|| denied_since.unwrap_or(now));
+        }
+        let is_long_denied = hold.is_long_denied(now);
         let (pause, [least, most]) = match cause {
             Cause::KeysPending => (&mut hold.key_pause, KEY_PAUSES),
             Cause::Refused(Expired | NotYetValid) if self.is_clock_wrong => {
                 (&mut hold.pause, CLOCK_PAUSES)
             }
             Cause::Cut => (&mut hold.cut_pause, CUT_PAUSES),
+            _ if is_long_denied => (&mut hold.pause, [DENIED_PAUSE; 2]),
             _ => (&mut hold.pause, PAUSES),
         };
         let factor = if cause == Cause::Cut { CUT_FACTOR } else { 2 };
@@ -110,6 +133,20 @@ impl Holds {
 
     pub(super) fn handle_new_link(&mut self, now: Instant) {
         self.linked_at = now;
+        self.probe_now(now, |hold| hold.is_long_denied(now));
+    }
+
+    /// Ends the denial of a queue, because a station has accepted one of its rows.
+    pub(super) fn handle_accepted(&mut self, queue: QueueId) {
+        if let Some(hold) = self.by_queue.get_mut(&queue) {
+            hold.denied_since = None;
+        }
+    }
+
+    fn probe_now(&mut self, now: Instant, select: impl Fn(&Hold) -> bool) {
+        for hold in self.by_queue.values_mut().filter(|hold| select(hold)) {
+            (hold.probe_at, self.timer) = (now, Some(now));
+        }
     }
 
     /// Whether a cut row must wait for other topics. The first round finds those.
@@ -137,7 +174,9 @@ impl Holds {
             },
             Some(hold) => hold.probe_at,
             None => {
-                self.by_queue.remove(&queue.id);
+                if hold.is_some_and(|hold| hold.denied_since.is_none()) {
+                    self.by_queue.remove(&queue.id);
+                }
                 return Allowed::All;
             }
         };
@@ -148,10 +187,7 @@ impl Holds {
     /// Notes whether the clock is known to be wrong. When that ends, every queue probes at once.
     pub(super) fn handle_clock(&mut self, now: Instant, is_wrong: bool) {
         if core::mem::replace(&mut self.is_clock_wrong, is_wrong) && !is_wrong {
-            for hold in self.by_queue.values_mut() {
-                hold.probe_at = now;
-            }
-            self.timer = Some(now);
+            self.probe_now(now, |_| true);
         }
     }
 

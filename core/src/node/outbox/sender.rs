@@ -30,7 +30,7 @@ use super::requests::{Answer, Commit, Load, Queue, QueueId, Request};
 use super::tallying::{Step, Tallying};
 use super::topic_window::TopicWindow;
 use crate::collections::btree::BTreeMap;
-use crate::{Client, Duration, Instant, Now, soonest};
+use crate::{Client, Duration, Instant, Now, Outcome, soonest};
 
 /// The most rows in memory. The client sends about half of them while the others are signed and
 /// synced. A reader has digests of this many facts, so it recognises their twins.
@@ -177,6 +177,9 @@ impl Sender {
         for settled in client.take_settled_stored(waker) {
             if let Some(topic) = self.topics.get_mut(&settled.row.0) {
                 topic.handle_settled(now.mono, settled, &mut self.pace);
+                if let Outcome::Routed { .. } = settled.outcome {
+                    self.holds.handle_accepted(settled.row.0);
+                }
                 #[cfg(feature = "testbed")]
                 topic.record_acceptance(client, settled);
                 self.is_put_off = false;
