@@ -79,11 +79,9 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
     if let Some(file) = &position_file {
         request = file.resume(request)?;
     }
-    let Some(joined) = Shutdown::cancels(sealing.join(&node, &args.node)).await else {
-        return Ok(stopped_early(&args));
-    };
-    joined?;
-    // Subscribing before the first link is up sends the request with the least delay.
+    let group = sealing.begin_join(&node)?;
+    // Subscribing before the first link is up sends the request with the least delay. Its facts
+    // wait for the keys, which the node fetches meanwhile.
     let subscription = node.read_with(args.history.apply(request)).subscribe();
     let subscription =
         subscription
@@ -95,6 +93,10 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
                 NodeError::UnknownMembers => refuse(&format!("{error}. {MEMBER_FLAGS}")),
                 _ => refuse(&format!("{error}. correct the filter or the sources")),
             })?;
+    let keys = Shutdown::cancels(sealing.await_keys(&node, group, &args.node)).await;
+    if keys.transpose()?.is_none() {
+        return Ok(stopped_early(&args));
+    }
     let connected = Shutdown::cancels(node::connected(&node, &args.node)).await;
     if connected.transpose()?.is_none() && !node::has_connected(&node) {
         return Ok(stopped_early(&args));
@@ -112,7 +114,7 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
     .await
 }
 
-/// Ends a run that a signal stopped before it could subscribe.
+/// Ends a run that a signal stopped before it could read.
 fn stopped_early(args: &SubArgs) -> Exit {
     log(Audit::default().close(args.mode.into(), None, 0).0);
     Exit::NoStation

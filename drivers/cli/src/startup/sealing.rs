@@ -36,7 +36,18 @@ pub(crate) struct Sealing {
 impl Sealing {
     /// Joins the group that has a distributor. If the run requires it, this waits for its keys.
     pub(crate) async fn join(&self, node: &Node, args: &NodeArgs) -> Result<(), Failure> {
-        let joined = self.begin_join(node)?.filter(|_| self.requires_grant());
+        self.await_keys(node, self.begin_join(node)?, args).await
+    }
+
+    /// Waits for the keys of the group that [`begin_join`](Self::begin_join) has returned, if the
+    /// run requires it.
+    pub(crate) async fn await_keys(
+        &self,
+        node: &Node,
+        joined: Option<GroupId>,
+        args: &NodeArgs,
+    ) -> Result<(), Failure> {
+        let joined = joined.filter(|_| self.requires_grant());
         let Some((group, grants)) = joined.zip(self.config.grants()) else {
             return Ok(());
         };
