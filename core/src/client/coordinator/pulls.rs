@@ -6,13 +6,18 @@
 //! `old_key`, which fetches the key of an exported publication so that the export can be checked.
 
 use super::Client;
+use super::calls::INBOX_LINGER;
 use super::purpose::Waiter;
 use crate::call::CallId;
 use crate::client::groups::{AttemptId, LocalCause, Task};
 use crate::code::UnopenedReason;
 use crate::crypto::PeriodKey;
 use crate::wire::Publication;
-use crate::{GroupId, Now, Refusal};
+use crate::{Duration, GroupId, Now, Refusal};
+
+/// How long the inbox stays after a pull has got its keys. It then closes before the station's
+/// first `progress`. After a failure it stays longer, because a retry will need it.
+const LINGER_AFTER_KEYS: Duration = Duration::from_secs(5);
 
 impl Client {
     /// For the check of an export: the key of a sealed publication, as a replay would get it.
@@ -88,10 +93,11 @@ impl Client {
             }
             Task::Cancel(attempt) => {
                 self.cancel_attempts(|open| open == (group, attempt));
-                self.release_inbox(realm);
+                self.release_inbox(realm, INBOX_LINGER);
             }
             Task::Finish(wish, reply) => {
-                self.release_inbox(realm);
+                let linger = reply.as_ref().map_or(INBOX_LINGER, |_| LINGER_AFTER_KEYS);
+                self.release_inbox(realm, linger);
                 self.groups.conditions.has_wrong_clock = self.clock_error().is_some();
                 let update = self.groups.finish_pull(now, group, wish, reply)?;
                 self.apply_key_update(update);
