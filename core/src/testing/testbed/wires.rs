@@ -47,6 +47,8 @@ pub(super) struct Wires {
     ends: BTreeMap<Socket, End>,
     opened: u64,
     news: BTreeSet<(Instant, Socket)>,
+    /// A host, and the writes to and from it: the time, the writer and the length of each.
+    pub(super) metered: Option<(Host, Vec<(Instant, Host, usize)>)>,
 }
 
 /// The state of an open socket.
@@ -117,6 +119,11 @@ impl Wires {
             far.incoming_bytes += count;
             let arrival = self.time.saturating_add(far.delay);
             self.news.insert((arrival, socket.far_end()));
+            if let Some((host, writes)) = &mut self.metered
+                && [far.owner, far.remote].contains(host)
+            {
+                writes.push((self.time, far.remote, count));
+            }
         }
         count
     }

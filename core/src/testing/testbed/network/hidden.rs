@@ -1,11 +1,12 @@
-//! The faults and settings that only the project's own random runs use.
+//! The faults, settings and counts that only the project's own tests use.
 
 use alloc::format;
+use alloc::vec::Vec;
 
 use super::disk_queue::DiskFault;
-use crate::Duration;
 use crate::testbed::watch::Outage;
 use crate::testbed::{Host, Testbed};
+use crate::{Duration, Instant};
 
 impl Testbed {
     /// Makes a host's disk answer each request after `delay`, with a failure if it `fails`. That
@@ -22,6 +23,15 @@ impl Testbed {
         }
         self.network.set_disk_fault(host, fault);
         self.settle();
+    }
+
+    /// Starts to record the writes to and from a host, and returns those that were recorded since
+    /// the last call: the time, the writer and the length of each. This is outside the promise of
+    /// compatibility.
+    #[doc(hidden)]
+    pub fn meter(&mut self, host: Host) -> Vec<(Instant, Host, usize)> {
+        let earlier = self.network.wires.metered.replace((host, Vec::new()));
+        earlier.map_or_else(Vec::new, |(_, writes)| writes)
     }
 
     /// Leaves all other stations out of the settings of a node's later runs.
