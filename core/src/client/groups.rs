@@ -49,6 +49,7 @@ use crate::code::{SealPolicy, UnopenedReason};
 use crate::collections::arena::Arena;
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::crypto::{PeriodKey, Profile, Subkey};
+use crate::grant::claimed_org_key;
 use crate::keyring::KeySelector;
 use crate::rules::patience::Patience;
 use crate::topic::is_under;
@@ -145,7 +146,10 @@ impl Groups {
         if self.joined.len() >= limits.groups {
             return Err(Refusal::TooManyGroups);
         }
-        let joined = JoinedGroup::new(now, group, limits, &self.seed, self.joins);
+        let mut joined = JoinedGroup::new(now, group, limits, &self.seed, self.joins);
+        if let Some(key) = claimed_org_key(token_bytes(&group.token), self.profile) {
+            joined.pulls.expect_org_key(key);
+        }
         self.joins += 1;
         let id = self.joined.insert(joined);
         let prefixes = self.by_prefix.entry(group.realm).or_default();

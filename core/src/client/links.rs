@@ -144,7 +144,8 @@ impl Links {
                 | capability::TERMS
                 | capability::TALLIES
                 | capability::PASSES
-                | capability::PRESENCE,
+                | capability::PRESENCE
+                | capability::ADVERTISED,
             max_frame: config.max_frame,
             allow_local: config.allow_local,
             probe_every: config.probe_every,

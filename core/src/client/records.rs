@@ -11,6 +11,9 @@
 //! asked. If its answer is missing and no other has a valid record or a tombstone (a revocation),
 //! the result is `Unanswered` and not a denial. A submission has one result for each station.
 //!
+//! A station announces changes only to what it has answered. So if an answer is missing, or a
+//! station makes no announcements, `Output::Unannounced` precedes the result of the lookup.
+//!
 //! A request fails at once with `NoStation` without a link, and with `Busy` at `RECORD_REQUESTS`.
 //! Nothing is cached or retried here.
 
@@ -47,6 +50,8 @@ pub(super) struct RecordLink {
     /// The longest record that fits into a frame for this station.
     pub(super) max_len: usize,
     pub(super) takes_terms: bool,
+    /// Whether the station sends `advertised`.
+    pub(super) announces: bool,
     /// How long the client has not read this link, in total, when that was last sampled.
     pub(super) paused: Duration,
 }
@@ -58,6 +63,8 @@ pub(super) enum Output<P> {
     Put(LinkId, u64, Record),
     Found(P, Found),
     Stored(P, Stored),
+    /// The distributors could change without an announcement.
+    Unannounced,
 }
 
 #[derive(Debug)]
@@ -394,6 +401,11 @@ impl<P> Records<P> {
         for silent in exchange.unanswered {
             exchange.answers.add_failure(silent.to.station);
             self.demote(silent.to.link);
+        }
+        if let Answers::Find(_, evidence) = &exchange.answers
+            && (evidence.incomplete || self.links.iter().any(|link| !link.announces))
+        {
+            self.outputs.push_back((now.mono, Output::Unannounced));
         }
         let request = exchange.request;
         match (self.requests.remove(&request), exchange.answers) {

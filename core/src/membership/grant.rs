@@ -256,6 +256,16 @@ pub(crate) fn split_token(token: &[u8]) -> impl Iterator<Item = &[u8]> {
     core::iter::from_fn(move || reader.skip()).take(MAX_GRANTS)
 }
 
+/// The key that has signed a token's first grant of group keys without a proof. That is the
+/// organisation's key if the grant is valid, but nothing is verified.
+pub(crate) fn claimed_org_key(token: &[u8], profile: Profile) -> Option<KeyId> {
+    let mut grants = split_token(token).filter_map(Grant::parse);
+    let (_, object) = grants.find(|(grant, _)| {
+        grant.proof.is_none() && matches!(grant.capability, Capability::GroupKeys { .. })
+    })?;
+    Some(KeyId::of_key(profile.name(), object.key))
+}
+
 /// Why a grant is invalid or cannot be signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -349,6 +349,14 @@ impl Record {
         slot(&self.0.key, self.0.signer)
     }
 
+    /// The key under which the organisation's distributors advertise, if this is a directory.
+    pub(crate) fn advertisements_key(&self) -> Option<RecordKey> {
+        let Statement::Directory { org, org_key } = self.statement() else {
+            return None;
+        };
+        Some(Subject::Advertisement(org.clone()).key(self.realm(), *org_key))
+    }
+
     /// The organisation's key, if this is a directory.
     pub(crate) fn org_key(&self) -> Option<KeyId> {
         match self.statement() {

@@ -346,6 +346,7 @@ impl StationConfig {
             | capability::TALLIES
             | capability::PASSES
             | capability::PRESENCE
+            | capability::ADVERTISED
             | bit(self.has_credit, capability::CREDIT)
             | bit(self.batch_signatures, capability::BATCH | capability::RUNS)
             | bit(!self.kept.is_empty(), capability::PEER_LOGS)

@@ -6,6 +6,7 @@
 //! the driver for the disk (`storage`). `access` decides from them and from the operator's rules
 //! who may publish and subscribe. A *pass* is a short-lived permission to read for a node that is
 //! no member. A link that has shown one, a *holder*, is judged by that pass instead.
+//! `announcements` finds the links that must learn of a changed key service.
 //!
 //! An accepted record takes effect at once, so a slow or broken disk cannot delay a revocation.
 //! Only the acknowledgement waits for storage. A submitter gets a refusal if its record is invalid
@@ -15,6 +16,7 @@
 
 mod access;
 mod admission;
+mod announcements;
 mod config;
 mod holders;
 mod identities;
@@ -27,6 +29,7 @@ use alloc::vec::Vec;
 
 pub(super) use self::access::Wanted;
 use self::access::{Access, Evidence};
+use self::announcements::Announcements;
 pub(super) use self::config::RecordsConfig;
 use self::holders::{HeldPass, Holders};
 pub use self::rules::{AccessRules, Admission};
@@ -80,6 +83,7 @@ struct Counts {
 pub(super) struct Records {
     access: Access,
     holders: Holders,
+    announcements: Announcements,
     profile: Profile,
     table: Table,
     storage: Storage,
@@ -87,7 +91,7 @@ pub(super) struct Records {
     /// For each node's link, the end of its window and the number of submissions in it.
     rates: BTreeMap<LinkId, (Instant, u32)>,
     /// False while the store may lack records that its storage has.
-    pub(super) available: bool,
+    available: bool,
     /// Whether handshakes wait, because the driver reads the records for the first time.
     pub(super) is_loading: bool,
     /// The station takes these after each record that it passes in.
@@ -106,6 +110,7 @@ impl Records {
         let mut records = Self {
             access: Access::new(core::mem::take(&mut config.rules)),
             holders: Holders::default(),
+            announcements: Announcements::default(),
             profile,
             table: Table::new(now, capacity),
             storage: Storage::new(config.durable),
@@ -241,12 +246,15 @@ impl Records {
         let is_renamed = record
             .term()
             .is_some_and(|term| term.name.as_deref() != self.name_of(realm, term.node));
+        let replaced = self.table.get(&record.slot()).cloned();
         match self.table.insert(now, record.clone(), priority) {
             Err(RecordRefusal::StoreFull) if self.is_for_service(&record) => {
-                self.table.insert(now, record, Priority::Reserved)?;
+                self.table.insert(now, record.clone(), Priority::Reserved)?;
             }
             inserted => inserted?,
         }
+        self.announcements
+            .handle_stored(now, &record, replaced.as_ref());
         self.access.members.recheck(now.mono, realm, &subject);
         if let Subject::Member(node) | Subject::Term(node) = subject {
             self.holders.recheck(now.mono, node);
@@ -327,6 +335,25 @@ impl Records {
         (found.len() <= max_len)
             .then_some(found)
             .ok_or(RecordRefusal::TooLarge)
+    }
+
+    /// Notes that a link which takes `advertised` has got the records under a key.
+    pub(super) fn announce_changes_to(&mut self, link: LinkId, key: &RecordKey) {
+        self.announcements
+            .handle_lookup(link, key, self.table.under(key));
+    }
+
+    /// Returns a link that must get `advertised`.
+    pub(super) fn poll_announcement(&mut self) -> Option<LinkId> {
+        self.announcements.poll_due()
+    }
+
+    /// Sets whether the store has every record that its storage has. The caller must then collect
+    /// the announcements.
+    pub(super) fn set_available(&mut self, available: bool) {
+        if core::mem::replace(&mut self.available, available) != available {
+            self.announcements.tell_all();
+        }
     }
 
     /// Makes a link a holder's link, and takes the pass if it is better than the present one. The
@@ -536,6 +563,7 @@ impl Records {
     pub(super) fn remove_link(&mut self, link: LinkId) {
         self.rates.remove(&link);
         self.holders.remove(link);
+        self.announcements.remove_link(link);
         self.sharing.remove_link(link);
     }
 
@@ -546,6 +574,7 @@ impl Records {
             self.sharing.poll_timeout(),
             self.access.members.poll_timeout(),
             self.holders.poll_timeout(),
+            self.announcements.poll_timeout(),
         ];
         timers.into_iter().flatten().min()
     }
@@ -560,6 +589,7 @@ impl Records {
         }
         self.storage.handle_timeout(now.mono);
         self.sharing.handle_timeout(now.mono);
+        self.announcements.handle_timeout(now.mono);
         matches!(expiry, Some(Expiry::Held))
     }
 

@@ -38,3 +38,5 @@ pub const PASSES: u64 = 1 << 14;
 pub const SLOW_LINKS: u64 = 1 << 15;
 /// The frames `find_presence` and `presence`.
 pub const PRESENCE: u64 = 1 << 16;
+/// The frame `advertised`, which spares a publisher its regular lookups.
+pub const ADVERTISED: u64 = 1 << 17;

@@ -525,6 +525,8 @@ pub enum Frame<'a> {
     },
     FindPresence(FindPresence<'a>),
     Presence(PresencePage<'a>),
+    /// The distributors may have changed since this link last looked up their advertisements.
+    Advertised,
 }
 
 #[cfg(feature = "alloc")]

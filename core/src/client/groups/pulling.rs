@@ -35,6 +35,21 @@ impl Groups {
         }
     }
 
+    /// Handles a station's `advertised`, which does not say whose distributors have changed.
+    pub(crate) fn handle_announcement(&mut self) {
+        for (_, joined) in self.joined.iter_mut() {
+            joined.pulls.handle_announcement();
+        }
+    }
+
+    /// Makes the next check of each group look its distributors up, because the client may miss an
+    /// announcement.
+    pub(crate) fn doubt_announcements(&mut self) {
+        for (_, joined) in self.joined.iter_mut() {
+            joined.pulls.doubt_announcements();
+        }
+    }
+
     /// Returns a group whose tasks the client must drain. It then calls `refresh`.
     pub(crate) fn next_with_tasks(&self) -> Option<GroupId> {
         let mut all = self.joined.iter();

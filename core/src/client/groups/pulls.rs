@@ -32,7 +32,7 @@ use crate::call::CallError;
 use crate::code::UnopenedReason;
 use crate::keyring::{KeySelector, PULL_PATIENCE};
 use crate::record::Found;
-use crate::{Duration, Instant, NodeId, Now, soonest};
+use crate::{Duration, Instant, KeyId, NodeId, Now, soonest};
 
 /// The timeout of a step doubles up to this. A message that was lost is repeated only after it.
 const LONGEST_STEP: Duration = Duration::from_secs(60);
@@ -88,6 +88,11 @@ impl Pulls {
         self.distributors.pinned = distributor;
     }
 
+    /// Lets the first search ask for the advertisements under this key beside the directory.
+    pub(super) fn expect_org_key(&mut self, key: KeyId) {
+        self.distributors.expect_org_key(key);
+    }
+
     pub(super) fn start(&mut self, now: Now, wish: Wish) {
         self.running.retain(|pull| pull.wish.which != wish.which);
         let mut pull = Pull::new(now.mono, wish, self.timeout);
@@ -109,6 +114,20 @@ impl Pulls {
     /// Whether the distributors have changed since the last answer about the current key.
     pub(super) fn is_outdated(&self) -> bool {
         self.distributors.advertised() != self.answered_under
+    }
+
+    /// Whether the stations would have announced any change since the last answer about the current
+    /// key.
+    pub(super) fn is_up_to_date(&self) -> bool {
+        self.distributors.are_unchanged() && !self.is_outdated()
+    }
+
+    pub(super) fn handle_announcement(&mut self) {
+        self.distributors.handle_announcement();
+    }
+
+    pub(super) fn doubt_announcements(&mut self) {
+        self.distributors.doubt_announcements();
     }
 
     /// The stage of the pull of the current key, if one is running.

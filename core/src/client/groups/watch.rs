@@ -3,7 +3,8 @@
 //!
 //! Either changes the version of the distributor's advertisement. A check looks up that record at
 //! the stations, which costs the distributor nothing, and fetches the current key after a change. A
-//! member checks on a timer, or only when it encrypts (see `activity`).
+//! member checks on a timer, or only when it encrypts (see `activity`). While the stations would
+//! announce a change, a check needs no lookup, provided that the member still hears from them.
 //!
 //! A check counts for `CHECK_EVERY`. If the last one is older and publications can wait, they are
 //! held back during the next check, so that they do not use a replaced key. That wait ends after
@@ -15,6 +16,9 @@ use crate::{Duration, Instant};
 
 /// The interval between checks. Together with one `PULL_PATIENCE`, it fits into a minute.
 const CHECK_EVERY: Duration = Duration::from_secs(45);
+/// How long the stations may be silent before a check needs a lookup again. A sleeping modem can
+/// hold their announcement back. This suits a reading each minute, whose answer ends the silence.
+const TRUSTED_SILENCE: Duration = Duration::from_secs(65);
 /// A publication starts a check this early, so that a busy publisher never waits for one.
 const LEAD: Duration = Duration::from_secs(5);
 /// The wait after the first check on a new link. It doubles with each check.
@@ -73,6 +77,19 @@ impl DistributorWatch {
             self.holds_until
                 .get_or_insert_with(|| now.saturating_add(PULL_PATIENCE));
         }
+    }
+
+    /// Counts the lack of an announcement as a check, if a station was heard recently enough.
+    /// Returns whether it did.
+    pub(super) fn accept_silence(&mut self, now: Instant, heard_at: Instant) -> bool {
+        let trusted_until = heard_at.saturating_add(TRUSTED_SILENCE);
+        if trusted_until <= now {
+            return false;
+        }
+        self.finish(now);
+        self.stale_at = self.stale_at.min(trusted_until);
+        self.check_at = self.check_at.min(Some(trusted_until));
+        true
     }
 
     /// Ends the running check, also if it has failed, and schedules the next.

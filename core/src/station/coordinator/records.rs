@@ -4,9 +4,9 @@
 //!
 //! Records are signed statements about membership. Nodes and peers submit them with `put_record`,
 //! nodes look them up with `find_records`, and the driver writes and restores them. After each
-//! change, `apply_records` withdraws the subscriptions that have lost their permission, and sends
-//! new records to the peers. A refusal goes to the submitter. The operator learns of it too, unless
-//! a peer has merely offered an outdated record.
+//! change, `apply_records` withdraws the subscriptions that have lost their permission, tells nodes
+//! of a changed key service, and sends new records to the peers. A refusal goes to the submitter.
+//! The operator learns of it too, unless a peer has merely offered an outdated record.
 
 use alloc::vec::Vec;
 
@@ -91,7 +91,8 @@ impl Station {
     /// While it does not, the station answers `unavailable` to lookups. It admits no further
     /// members, and refuses their requests as `draining`, so that they try again.
     pub fn set_records_available(&mut self, available: bool) {
-        self.records.available = available;
+        self.records.set_available(available);
+        self.send_announcements();
     }
 
     /// Continues the handshakes that have waited for the driver to load the records.
@@ -143,6 +144,16 @@ impl Station {
             records: found.as_deref().unwrap_or_default(),
         };
         self.links.answer(link, &Frame::Records(answer));
+        if found.is_ok() && (self.links.connections).supports(link, capability::ADVERTISED) {
+            self.records.announce_changes_to(link, &find.key);
+            self.send_announcements();
+        }
+    }
+
+    fn send_announcements(&mut self) {
+        while let Some(link) = self.records.poll_announcement() {
+            self.links.answer(link, &Frame::Advertised);
+        }
     }
 
     /// Starts to send all records on a peer's new link.
@@ -171,7 +182,7 @@ impl Station {
         self.apply_records(now);
     }
 
-    /// Updates the rosters, withdraws what nodes may no longer read, and shares new records.
+    /// Updates the rosters, withdraws what nodes may no longer read, and passes changes on.
     fn apply_records(&mut self, now: Now) {
         let ended = core::iter::from_fn(|| self.records.next_ended_membership(now));
         let mut doubtful = BTreeSet::from_iter(ended.map(|(_, node)| node));
@@ -194,6 +205,7 @@ impl Station {
             }
         }
         self.review_holders(now);
+        self.send_announcements();
         self.send_records(now);
     }
 

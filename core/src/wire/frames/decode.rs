@@ -17,8 +17,8 @@ use crate::api::error::LinkError;
 use crate::code::{OutcomeCode, SkipReason};
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::capability::{
-    BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PASSES, PEER_LOGS, PRESENCE, RECORDS, RULES, RUNS,
-    SLOW_LINKS, TALLIES,
+    ADVERTISED, BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PASSES, PEER_LOGS, PRESENCE, RECORDS,
+    RULES, RUNS, SLOW_LINKS, TALLIES,
 };
 use crate::wire::cbor::{self, Entries, Reader, Value};
 use crate::wire::fields::{self as read, fields};
@@ -168,6 +168,10 @@ fn established<'a>(
         "log_end" if has(PEER_LOGS) => only_id(entries).map(Frame::LogEnd),
         "find_presence" if has(PRESENCE) => find_presence(entries),
         "presence" if has(PRESENCE) => presence(entries),
+        "advertised" if has(ADVERTISED) => {
+            fields!(entries;);
+            Ok(Frame::Advertised)
+        }
         "opener" | "challenge" | "connect" | "hello" => Err(LinkError::UnexpectedFrame),
         unknown => Ok(Frame::Unknown(unknown)),
     }

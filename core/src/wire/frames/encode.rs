@@ -25,6 +25,7 @@ impl Frame<'_> {
     #[inline]
     pub(crate) const fn known_type(&self) -> &'static str {
         match self {
+            Self::Advertised => "advertised",
             Self::CaughtUp(_) => "caught_up",
             Self::Challenge(_) => "challenge",
             Self::Checkpoint(_) => "checkpoint",
@@ -253,7 +254,7 @@ impl Frame<'_> {
                 position(w.text("position"), frame.position);
                 frame_type(w, self.frame_type());
             }
-            Self::InterestWanted | Self::Unknown(_) => {
+            Self::Advertised | Self::InterestWanted | Self::Unknown(_) => {
                 w.map(2);
                 base(w, self.frame_type());
             }

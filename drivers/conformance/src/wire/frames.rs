@@ -144,7 +144,7 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
             "add": interests(frame.add)?, "remove": interests(frame.remove)?,
             "to_version": frame.to_version, "from_version": frame.from_version,
         }),
-        Frame::InterestWanted => json!({}),
+        Frame::Advertised | Frame::InterestWanted => json!({}),
         Frame::Rules(digest) => json!({ "digest": hex(*digest) }),
         Frame::InterestAck(frame) => json!({
             "accepted": hex(frame.accepted), "to_version": frame.to_version,

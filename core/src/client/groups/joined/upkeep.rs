@@ -3,10 +3,10 @@
 //!
 //! A distributor can replace its keys before they expire, and a publisher must then stop encrypting
 //! with the old ones. A *check* looks up the distributors' advertisements, and pulls (fetches) the
-//! current key if they have changed. If the group is *pinned* to one distributor, the check is
-//! simply a pull. A member checks on a timer, or before a publication if its publications can wait.
-//! In the second case it also *rests* while it neither reads nor publishes: its keyring then
-//! requests nothing.
+//! current key if they have changed. It skips the lookup while the stations would announce such a
+//! change. If the group is *pinned* to one distributor, the check is simply a pull. A member checks
+//! on a timer, or before a publication if its publications can wait. In the second case it also
+//! *rests* while it neither reads nor publishes: its keyring then requests nothing.
 //!
 //! A failed check ends like any other, so the member continues with the keys that it has. A new
 //! link or a jump of the clock brings the retries forward, because their cause may be gone.
@@ -26,6 +26,8 @@ pub(crate) struct Conditions {
     /// Whether the clock differed from those of all stations when the last pull ended.
     pub(crate) has_wrong_clock: bool,
     pub(crate) has_readers: bool,
+    /// When a frame last arrived from any station.
+    pub(crate) heard_at: Instant,
 }
 
 impl JoinedGroup {
@@ -73,6 +75,11 @@ impl JoinedGroup {
     }
 
     fn begin_check(&mut self, now: Now, client: Conditions) {
+        // An announcement does not bring the check forward, so members do not all pull at once.
+        let is_up_to_date = !self.is_pinned() && self.pulls.is_up_to_date();
+        if is_up_to_date && self.watch.accept_silence(now.mono, client.heard_at) {
+            return;
+        }
         let may_hold = self.activity.can_wait() && client.has_link;
         self.watch.begin(now.mono, may_hold);
         match self.is_pinned() {
@@ -130,6 +137,7 @@ impl JoinedGroup {
         if self.group.pulls {
             self.keyring.pull_unless_resting(now);
             self.outage.reset_backoff(now.mono);
+            self.pulls.doubt_announcements();
             self.watch.outdate();
         }
     }

@@ -6,6 +6,11 @@
 //! *confirmation* therefore looks up the directory, which names the organisation's key, and that
 //! key's delegation to one distributor.
 //!
+//! The first search saves a round trip with a *guess*: beside the directory, it asks for the
+//! advertisements under the key that has signed the member's grant. It uses them only if the
+//! directory names that key. After a search, the stations announce the next change, so its result
+//! holds until then, or until the client may have missed that announcement.
+//!
 //! The pulls (key requests) of a group share these results, so only one search runs at a time, and
 //! one confirmation for each node. A failed search yields no targets. If the records deny a node,
 //! `Finding::Denied` makes the pulls discard its replies. If a confirmation gets no answer,
@@ -14,6 +19,7 @@
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::mem::{replace, take};
 
 use crate::base::rng::Rng;
 use crate::record::{Found, Query, Record, RecordError, Statement, Subject};
@@ -35,6 +41,8 @@ pub(crate) enum Lookup {
     Directory,
     /// The advertisements under this key of the organisation.
     Advertisements(KeyId),
+    /// The same under a key that the directory has yet to confirm.
+    Guess(KeyId),
     Delegation(NodeId),
 }
 
@@ -42,7 +50,7 @@ impl Lookup {
     pub(crate) fn query(self, realm: RealmId, org: &str) -> Query {
         match self {
             Self::Directory => Query::Directory(realm, org.into()),
-            Self::Advertisements(org_key) => {
+            Self::Advertisements(org_key) | Self::Guess(org_key) => {
                 Query::Key(Subject::Advertisement(org.into()).key(realm, org_key))
             }
             Self::Delegation(node) => Query::Delegate(realm, org.into(), node),
@@ -61,6 +69,19 @@ pub(super) enum Finding {
     Denied(NodeId),
 }
 
+/// How far the first search has come with its guess of the organisation's key.
+#[derive(Debug, Default)]
+enum Guess {
+    /// There is no guess, or it is spent.
+    #[default]
+    None,
+    Unused(KeyId),
+    /// The directory has not answered yet. The advertisements may have arrived before it.
+    Unconfirmed(KeyId, Option<Found>),
+    /// The directory names the key, and the advertisements are under way.
+    Confirmed,
+}
+
 #[derive(Debug)]
 struct Confirmation {
     node: NodeId,
@@ -76,10 +97,14 @@ pub(super) struct Distributors {
     pub(super) pinned: Option<NodeId>,
     /// Without it, the next search begins with the directory.
     org_key: Option<KeyId>,
+    guess: Guess,
     /// All members try them in this order, so that they agree on the keys.
     advertised: Vec<Advertised>,
     /// When a search found `advertised`. `None` if the list is in doubt.
     found_at: Option<Now>,
+    /// Whether the stations will announce any change since the last lookup of the advertisements
+    /// began, and have announced none.
+    awaits_announcement: bool,
     is_searching: bool,
     confirmations: Vec<Confirmation>,
     lookups: VecDeque<Lookup>,
@@ -113,13 +138,39 @@ impl Distributors {
         }
     }
 
+    /// Whether another search would find the same distributors.
+    pub(super) fn are_unchanged(&self) -> bool {
+        self.awaits_announcement && self.found_at.is_some() && !self.is_searching
+    }
+
+    /// The change may be a new key of the organisation, so the next search begins with the
+    /// directory.
+    pub(super) fn handle_announcement(&mut self) {
+        if take(&mut self.awaits_announcement) {
+            self.org_key = None;
+        }
+    }
+
+    pub(super) fn doubt_announcements(&mut self) {
+        self.awaits_announcement = false;
+    }
+
+    pub(super) fn expect_org_key(&mut self, key: KeyId) {
+        self.guess = Guess::Unused(key);
+    }
+
     /// Starts a search, unless one is running.
     pub(super) fn search(&mut self) {
-        if !core::mem::replace(&mut self.is_searching, true) {
-            let first = self
-                .org_key
-                .map_or(Lookup::Directory, Lookup::Advertisements);
-            self.lookups.push_back(first);
+        if replace(&mut self.is_searching, true) {
+            return;
+        }
+        let first = self
+            .org_key
+            .map_or(Lookup::Directory, Lookup::Advertisements);
+        self.lookups.push_back(first);
+        if let (Lookup::Directory, Guess::Unused(key)) = (first, take(&mut self.guess)) {
+            self.guess = Guess::Unconfirmed(key, None);
+            self.lookups.push_back(Lookup::Guess(key));
         }
     }
 
@@ -160,7 +211,9 @@ impl Distributors {
     }
 
     pub(super) fn poll_lookup(&mut self) -> Option<Lookup> {
-        self.lookups.pop_front()
+        let lookup = self.lookups.pop_front()?;
+        self.awaits_announcement |= matches!(lookup, Lookup::Advertisements(_) | Lookup::Guess(_));
+        Some(lookup)
     }
 
     pub(super) fn handle_found(
@@ -170,20 +223,44 @@ impl Distributors {
         found: Found,
         rng: &mut Rng,
     ) -> Option<Finding> {
-        let targets = match (lookup, found) {
-            (Lookup::Delegation(node), found) => {
-                return self.handle_delegation(now, node, &found, rng);
+        match (lookup, &mut self.guess) {
+            (Lookup::Delegation(node), _) => self.handle_delegation(now, node, &found, rng),
+            (Lookup::Directory, _) => Some(self.handle_directory(now, found)),
+            (Lookup::Advertisements(_), _) | (Lookup::Guess(_), Guess::Confirmed) => {
+                Some(self.finish_search(now, found.ok()))
             }
-            (Lookup::Directory, Ok(records)) if let Some(key) = org_key(&records) => {
-                self.org_key = Some(key);
-                self.lookups.push_back(Lookup::Advertisements(key));
-                return Some(Finding::Directory);
+            (Lookup::Guess(_), Guess::Unconfirmed(_, early)) => {
+                *early = Some(found);
+                None
             }
-            (Lookup::Advertisements(_), Ok(records)) => self.handle_advertisements(now, &records),
-            _ => Vec::new(),
+            // The guess was wrong, or its search has failed.
+            (Lookup::Guess(_), _) => None,
+        }
+    }
+
+    fn handle_directory(&mut self, now: Now, found: Found) -> Finding {
+        let Some(key) = found.ok().and_then(|records| org_key(&records)) else {
+            return self.finish_search(now, None);
         };
-        self.is_searching = false;
-        Some(Finding::Targets(targets))
+        self.org_key = Some(key);
+        match take(&mut self.guess) {
+            Guess::Unconfirmed(guess, early) if guess == key => match early {
+                Some(found) => return self.finish_search(now, found.ok()),
+                None => self.guess = Guess::Confirmed,
+            },
+            _ => self.lookups.push_back(Lookup::Advertisements(key)),
+        }
+        Finding::Directory
+    }
+
+    /// Ends the search with its advertisements, or with `None` if a lookup has failed.
+    fn finish_search(&mut self, now: Now, records: Option<Vec<Record>>) -> Finding {
+        let targets = (records.as_ref())
+            .map_or_else(Vec::new, |records| self.handle_advertisements(now, records));
+        // No station announces the moment at which this node's clock makes a record valid.
+        self.awaits_announcement &= records.is_some_and(|all| all.len() == targets.len());
+        (self.is_searching, self.guess) = (false, Guess::None);
+        Finding::Targets(targets)
     }
 
     fn handle_advertisements(&mut self, now: Now, records: &[Record]) -> Vec<Advertised> {
@@ -218,7 +295,8 @@ impl Distributors {
         match found {
             Ok(records) if records.iter().any(delegates_distributor) => {
                 (known.confirmed_at, known.backoff) = (Some(now), PullRetries::default());
-                self.org_key = org_key(records);
+                let org_key = org_key(records);
+                self.awaits_announcement &= replace(&mut self.org_key, org_key) == org_key;
                 None
             }
             Ok(_) | Err(RecordError::Denied(_) | RecordError::NoRealmKey) => {
