@@ -6,6 +6,7 @@ from pathlib import Path
 
 sys.path[:0] = map(str, Path(__file__).resolve().parent.glob("python/*"))
 
+import gen_announcements
 import gen_backlog
 import gen_batches
 import gen_calls
@@ -97,6 +98,7 @@ FAMILIES = (
     gen_peer_logs.stations,
     gen_peer_logs.readers,
     gen_slow_links.family,
+    gen_announcements.family,
     gen_sequences.family,
     gen_rfc.rfc8032,
     gen_rfc.rfc8949,

@@ -535,3 +535,42 @@ impl<P> Records<P> {
         );
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::WallMs;
+    use crate::crypto::SecretKey;
+
+    #[test]
+    fn a_station_without_announcements_is_reported_before_each_result() {
+        for announces in [false, true] {
+            let mut records = Records::new(&ClientConfig::new(SecretKey::from_seed([1; 32])));
+            let now = Now::new(Instant::ORIGIN, WallMs::new(0));
+            let link = LinkId {
+                index: 0,
+                generation: 0,
+            };
+            records.add_link(RecordLink {
+                link,
+                station: StationRef(0),
+                max_len: 4096,
+                takes_terms: true,
+                announces,
+                paused: Duration::ZERO,
+            });
+            records.find(now, (), Query::Key([7; 32])).unwrap();
+            let Some(Output::Find(_, wire::FindRecords { id, .. })) = records.poll_output() else {
+                panic!("the station is not asked");
+            };
+            let answer = wire::Records {
+                id,
+                reason: None,
+                records: &[],
+            };
+            records.handle_records(now, link, &answer);
+            let is_reported = matches!(records.poll_output(), Some(Output::Unannounced));
+            assert_eq!(is_reported, !announces);
+        }
+    }
+}

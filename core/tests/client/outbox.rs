@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::task::Waker;
 
-use tidings::code::PublishRefusal::{DedupFull, NotPermitted, TopicsFull};
+use tidings::code::PublishRefusal::{DedupFull, NotAllowed, NotPermitted, TopicsFull};
 use tidings::outbox::{Answer, Cause, Queue, Request, Row, Sender, Signature, Unsendable, admit};
 use tidings::sim::{FrameKind, Net, Script, ScriptedStation};
 use tidings::{ClientConfig, Duration, Publish, StationConfig, WallMs};
 
-use crate::common::{TOPIC, realm, secs, signer};
+use crate::common::{TOPIC, open, realm, secs, signer};
 
 const OTHER_TOPIC: &str = "other";
 /// The index of the second queue's first row. The first queue never reaches it.
@@ -203,6 +203,48 @@ fn a_refused_topic_probes_with_its_oldest_row_and_reports_its_cause_once() {
     );
     // No station has these signatures, so none delays a new one.
     assert!(outbox.signatures.values().all(Vec::is_empty));
+}
+
+impl Outbox {
+    fn loads_within(&mut self, seconds: u64) -> usize {
+        self.loads.clear();
+        self.run_for(seconds);
+        self.loads.len()
+    }
+}
+
+#[test]
+fn a_topic_that_was_denied_for_ten_minutes_probes_every_five_and_on_a_new_link() {
+    for reason in [NotAllowed, NotPermitted] {
+        let mut outbox = Outbox::new(50, Script::default().refuse_publications(reason));
+        outbox.run_for(500);
+        assert!(outbox.loads_within(90) >= 10);
+        outbox.run_for(30);
+        assert_eq!(outbox.loads_within(30 * 60 + 10), 6);
+        outbox.net.cut(0, 0);
+        assert_eq!(outbox.loads_within(20), 1);
+    }
+}
+
+#[test]
+fn a_denial_outlasts_the_rows_that_expire_but_not_one_that_is_accepted() {
+    let mut outbox = Outbox::new(50, Script::default().refuse_publications(NotAllowed));
+    outbox.run_for(620);
+    outbox.rows.start += 1;
+    assert!(outbox.loads_within(10 * 60) <= 3);
+
+    outbox.net.at_scripted(0).set_script(Script::default());
+    let reader = outbox.net.client(ClientConfig::new(signer(2)), &[0]);
+    let now = outbox.net.now();
+    outbox.net.at(reader).subscribe(now, open()).unwrap();
+    outbox.run_for(310);
+    assert!(outbox.rows.is_empty());
+
+    let refusal = Script::default().refuse_publications(NotAllowed);
+    outbox.net.at_scripted(0).set_script(refusal);
+    outbox.rows.end += 1;
+    outbox.sender.handle_stored();
+    assert!(outbox.loads_within(60) >= 7);
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod driver;
 mod driving;
 mod flash;
 mod idle;
+mod metered;
 mod mobile;
 mod moving_views;
 mod old_keys;

@@ -1,6 +1,7 @@
 //! Sealed groups with real stations, the built-in resolver and a real distributor.
 
 mod access;
+mod announcements;
 mod bursts;
 mod derived;
 mod distant;

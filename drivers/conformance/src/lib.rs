@@ -34,6 +34,7 @@ macro_rules! families {
 }
 
 families![
+    ("announcements", traces::announcements::run),
     ("backoff", traces::backoff::run),
     ("batches", wire::batches::run),
     ("calls", wire::calls::run),

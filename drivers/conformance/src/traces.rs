@@ -4,6 +4,7 @@
 //! Such a vector is a *trace*: a list of steps for a state machine, with the output that is
 //! expected after each step. Most submodules run the JSON file of their name in `vectors/`.
 
+pub(crate) mod announcements;
 pub(crate) mod backoff;
 pub(crate) mod continuity;
 pub(crate) mod dedup;

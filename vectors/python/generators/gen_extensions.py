@@ -6,6 +6,7 @@ import gen_frames
 import gen_presence
 from cast import NOW, REALM, frame
 from family import Family
+from model_announcements import ADVERTISED
 from model_cbor import enc
 from model_frames import FRAMES, travels
 from model_slow_links import SLOW_LINKS
@@ -58,6 +59,7 @@ EXAMPLES: dict[str, tuple[int, Json]] = {
     "keepalive": (SLOW_LINKS, {"wall_ms": NOW, "interval_ms": 600_000}),
     "find_presence": (gen_presence.PRESENCE, {"id": 5, "realm": REALM, "cursor": b"opaque"}),
     "presence": (gen_presence.PRESENCE, gen_presence.PAGE),
+    "advertised": (ADVERTISED, {}),
 }
 
 

@@ -59,6 +59,7 @@ def family() -> Family:
     reports(f)
     publications(f)
     intervals(f)
+    probing_nodes(f)
     return f
 
 
@@ -138,3 +139,20 @@ def intervals(f: Family) -> None:
         t = Trace(f, side, every)
         t.keepalive(stated)
         t.save(name, 100_000, ping=[every, 2 * every], goodbye=[3 * every])
+
+
+def probing_nodes(f: Family) -> None:
+    """The node probes at 40, 70 and 100 s, and is then silent."""
+    for name, states, answers, probes, end in (
+        ("a_station_leaves_the_probing_to_a_node", True, True, [30_000, 132_000, 160_000], 190_000),
+        ("a_station_probes_a_node_without_keepalive", False, True, [30_000, 60_000, 90_000], 120_000),
+        ("a_station_probes_a_node_that_never_answered", True, False, [30_000, 60_000], 90_000),
+    ):
+        t = Trace(f, "station")
+        if states:
+            t.keepalive(30_000)
+        if answers:
+            t.step(31_000, pong=True, bytes=length("pong"))
+        for at in range(40_000, min(end, 100_001), 30_000):
+            t.frame(at, "ping")
+        t.save(name, 200_000, ping=probes, goodbye=[end])

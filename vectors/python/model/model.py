@@ -4,6 +4,7 @@ An outcome is {"expect": …} or {"refuse": reason, …}. Plain lists and linear
 """
 
 import ed25519
+import model_announcements
 import model_batches
 import model_calls
 import model_continuity
@@ -190,6 +191,7 @@ TRACES |= {"hub": model_hub.Topic, "mesh": model_mesh.Mesh}
 TRACES |= {"credit": model_paced.PacedStation, "history": model_paced.PacedStation}
 TRACES |= {"peer_logs": model_peer_logs.Station, "history_reader": model_peer_logs.HistoryReader}
 TRACES |= {"sequences": model_sequences.Subscriber, "slow_links": model_slow_links.End}
+TRACES["announcements"] = model_announcements.Station
 
 FAMILIES = {
     "cbor": cbor,

@@ -230,6 +230,7 @@ FRAMES = {
     "received": {"bytes": (YES, uint)},
     "keepalive": {"wall_ms": (YES, uint), "interval_ms": (YES, uint)},
     "pass": {"pass": (YES, lambda v: type(v) is bytes)},
+    "advertised": {},
     "find_presence": {"id": (YES, an_id), "realm": (YES, bytes_of("id_bytes")), "cursor": (YES, is_cursor)},
     "presence": {
         "id": (YES, an_id),
@@ -248,6 +249,7 @@ CAPABILITY |= dict.fromkeys(("subscribe_paced", "credit", "caught_up"), 128)
 CAPABILITY |= dict.fromkeys(("put_record", "record_stored", "find_records", "records"), 8)
 CAPABILITY["rules"] = 512
 CAPABILITY |= dict.fromkeys(("find_presence", "presence"), 65536)
+CAPABILITY["advertised"] = 131072
 CAPABILITY["pass"] = 16384
 CAPABILITY |= dict.fromkeys(("received", "keepalive"), 32768)
 CAPABILITY["subscribe_tallied"] = 8192

@@ -9,6 +9,8 @@ from model_station import Json
 SLOW_LINKS = 32768
 DEFAULT_INTERVAL_MS = 30_000
 PROGRESS_MS = 10_000
+# How late a node's probe may come, and how often a station probes a node that probes.
+LAG_MS, OWN_PROBE_MS = 2000, 3_600_000
 
 
 @dataclass
@@ -38,6 +40,10 @@ class End:
         self.frame_left = 0
         self.probe_at, self.misses = self.interval, 0
         self.missed_probe_end = 0
+        self.follows_node = False
+        self.answered_at: int | None = None
+        # Until then, the node's latest probe takes the place of the station's.
+        self.spared_until = 0
         self.progress_at: int | None = None
         self.sent: list[str] = []
         self.shown = 0
@@ -76,6 +82,10 @@ class End:
             self.progress_at = self.now + PROGRESS_MS
         elif "pong" in step:
             self.probe_at, self.misses = self.waits.pop("liveness_lost").due, 0
+            self.answered_at = self.now
+        elif "ping" in step and self.follows_node and self.answered_at is not None:
+            is_recent = self.now - self.answered_at < OWN_PROBE_MS
+            self.spared_until = self.now + self.interval + LAG_MS if is_recent else 0
         elif "received" in step and self.has_bit:
             rise = step["received"] - total(self.log, "out")
             if rise > 0:
@@ -87,6 +97,7 @@ class End:
         elif "keepalive" in step and self.has_bit:
             self.stated = max(1000, min(step["keepalive"], K.slow_longest_interval_ms))
             if self.is_station and self.configured >= DEFAULT_INTERVAL_MS:
+                self.follows_node = True
                 self.interval = max(self.configured, self.stated)
                 longest = min(self.stated, K.slow_longest_timeout_ms)
                 self.frame_timeout = max(K.frame_timeout_ms, longest)
@@ -100,10 +111,11 @@ class End:
             self.report()
 
     def timers(self) -> list[tuple[int, Callable[[], None]]]:
+        probe_at = self.probe_at if self.misses else max(self.probe_at, self.spared_until)
         timers = [
             (min((wait.due for wait in self.waits.values()), default=None), self.check_waits),
             (self.report_due(), self.report),
-            (None if "liveness_lost" in self.waits else self.probe_at, self.probe),
+            (None if "liveness_lost" in self.waits else probe_at, self.probe),
             (self.progress_at, self.progress),
         ]
         return [(due, fire) for due, fire in timers if due is not None]
@@ -145,7 +157,8 @@ class End:
 
     def probe(self) -> None:
         self.send("ping")
-        self.wait("liveness_lost", self.interval, self.published)
+        lag = LAG_MS if self.now == self.spared_until else 0
+        self.wait("liveness_lost", self.interval - lag, self.published)
 
     def progress(self) -> None:
         self.send("progress")

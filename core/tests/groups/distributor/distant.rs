@@ -15,12 +15,12 @@ fn withdraw(site: &mut Deployment, node: u64) {
 }
 
 #[test]
-fn the_first_key_takes_four_round_trips_however_long_they_are() {
+fn the_first_key_takes_three_round_trips_however_long_they_are() {
     for round_trip in [2, 4] {
         let site = &mut site(|config| config);
         set_delay(site, WRITER, secs(round_trip / 2));
         let writer = Member::join(site, WRITER);
-        site.run_ms(4 * round_trip * 1000);
+        site.run_ms(3 * round_trip * 1000);
         assert_eq!(writer.publish(site), Ok(()));
         assert_eq!(writer.keys(site).stats.failures, 0);
     }
@@ -141,6 +141,6 @@ fn twelve_ranges_of_old_keys_arrive_in_one_round_trip() {
 }
 
 #[test]
-fn old_keys_of_one_range_cost_one_pull() {
-    assert_eq!(fetch_old_keys(4, 15 * MINUTE), (vec![4, 4], 1));
+fn old_keys_of_one_range_cost_two_pulls() {
+    assert_eq!(fetch_old_keys(4, 15 * MINUTE), (vec![1, 4], 2));
 }

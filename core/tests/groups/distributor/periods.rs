@@ -283,7 +283,25 @@ fn a_kept_key_goes_only_to_members_and_only_for_history() {
     let (history, old) = ("acme/group_key_history_v1", KeySelector::One(first));
     let refusal = |reason: &str| Err(CallError::Failed(reason.into()));
     assert_eq!(ask(site, old), refusal("period_expired"));
+    ask_at(site, history, KeySelector::One(second)).unwrap();
     assert_eq!(ask_at(site, history, old), Ok(vec![first, second]));
     site.revoke(READER);
     assert_eq!(ask_at(site, history, old), refusal("not_a_member"));
+}
+
+#[test]
+fn a_caller_gets_whole_ranges_from_its_second_key_until_it_has_paused() {
+    let site = &mut site(|config| config.keep_keys(secs(86_400)));
+    let first = ask(site, KeySelector::Current).unwrap()[0];
+    run_minutes(site, 90);
+    let second = ask(site, KeySelector::Current).unwrap()[0];
+    let ask_for = |site: &mut Deployment, id| {
+        ask_at(site, "acme/group_key_history_v1", KeySelector::One(id)).unwrap()
+    };
+    // A repeated request is no second key.
+    assert_eq!([ask_for(site, first), ask_for(site, first)], [[first]; 2]);
+    assert!(ask_for(site, second).contains(&second));
+    assert_eq!(ask_for(site, first), [first, second]);
+    run_minutes(site, 6);
+    assert_eq!(ask_for(site, first), [first]);
 }

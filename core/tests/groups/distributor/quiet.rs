@@ -101,7 +101,7 @@ fn an_idle_member_neither_polls_nor_pulls_until_it_sends() {
     let reader = Member::join(&mut device.site, READER);
     device.send().unwrap();
     reader.read_one(&mut device.site);
-    assert_eq!(device.traffic(), (3, 1));
+    assert_eq!(device.traffic(), (2, 1));
 }
 
 #[test]
@@ -113,13 +113,13 @@ fn a_member_that_only_reads_refreshes_its_keys_without_polling() {
 }
 
 #[test]
-fn a_reading_each_minute_costs_one_lookup() {
+fn a_reading_each_minute_costs_no_lookup() {
     let mut device = Device::new(|config| config);
     for _ in 0..5 {
         device.site.run_ms(MINUTE);
         device.send().unwrap();
     }
-    assert_eq!(device.traffic(), (5, 0));
+    assert_eq!(device.traffic(), (0, 0));
 }
 
 #[test]
@@ -224,12 +224,12 @@ fn a_publisher_seals_with_its_key_if_the_check_fails() {
 }
 
 #[test]
-fn a_call_that_cannot_wait_brings_the_polling_back() {
+fn a_call_that_cannot_wait_keeps_the_key_ready() {
     let mut device = Device::new(|config| config);
     assert_eq!(device.offer(&reading()), Ok(0));
     device.send().unwrap();
     device.site.run_ms(16 * MINUTE);
-    assert_eq!(device.traffic(), (16 * 60 / 45 + 2, 1));
+    assert_eq!(device.traffic(), (2, 1));
     assert_eq!(device.offer(&reading()), Ok(0));
 }
 
