@@ -201,9 +201,7 @@ impl Station {
         let fingerprint = match self.verify(now, input)? {
             Some(Lookup::New(fingerprint)) => Some(fingerprint),
             None => None,
-            // This entry of a peer's log may be a copy, but storing it twice is better than losing
-            // it.
-            Some(Lookup::Evicted) if input.entry_dates.is_some() => None,
+            Some(Lookup::Evicted) if input.may_repeat() => None,
             Some(Lookup::Evicted) => {
                 self.faults.add(ObjectFault::Duplicate);
                 return Err(self.dedup_full());
@@ -238,7 +236,7 @@ impl Station {
             let remembered =
                 self.duplicates
                     .insert(now, publication, fingerprint, input.via, subscribers);
-            if remembered.is_err() && input.entry_dates.is_none() {
+            if remembered.is_err() && !input.may_repeat() {
                 let rejection = self.dedup_full();
                 return Err(self.fence(input, rejection));
             }

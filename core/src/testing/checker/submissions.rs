@@ -176,7 +176,8 @@ impl<'a> Judge<'a> {
         {
             return true;
         }
-        let had_outage = world.had_outage(from, to);
+        // A station restarts for a restore.
+        let had_outage = world.had_outage(from, to) || world.had_restore(from, to);
         let tries_ms = u64::try_from(self.request.tries_for.as_millis()).unwrap_or(u64::MAX);
         match all.closed.get(&self.run).filter(|(at, _)| at.date <= to) {
             Some((_, has_waited)) => !has_waited || had_outage,

@@ -35,12 +35,14 @@ pub(super) const OF_NODES: [Limit<ClientLimits>; 10] = [
     limit!(resting_lanes: 2),
 ];
 
+pub(super) const FEW_COPIES: Limit<StationLimits> = limit!(dedup_entries: 64);
+
 pub(super) const OF_STATIONS: [Limit<StationLimits>; 6] = [
     limit!(publish_window: 2),
     limit!(answers: 2),
     limit!(ring_items: 4),
     limit!(peer_ring_items: 2),
-    limit!(dedup_entries: 64),
+    FEW_COPIES,
     // A kept log then has room in memory for only a few entries.
     limit!(ring_bytes: 32_768, publication_bytes: 16_384),
 ];
