@@ -206,6 +206,10 @@ impl<T> Connection<T> {
                     slow.handle_partial(&mut self.link);
                 }
                 self.link.handle_partial(now.mono, buffered > 0);
+                // The transport must acknowledge this input, and a node's probe can carry that.
+                if self.link.settings.role == Role::Node {
+                    self.add_probe_to_packet(now);
+                }
                 let whole = buffered + missing;
                 Ok(NextFrame::More { whole })
             }
@@ -304,7 +308,7 @@ impl<T> Connection<T> {
         self.link.keepalive.shares_packets()
     }
 
-    /// Queues a probe that is nearly due, because another frame is about to be written. Returns
+    /// Queues a probe that is nearly due, because a packet is about to leave anyway. Returns
     /// whether the deadline may have changed.
     pub(crate) fn add_probe_to_packet(&mut self, now: Now) -> bool {
         let is_nearly_due = self.link.keepalive.is_nearly_due(now.mono);

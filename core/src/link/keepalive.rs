@@ -103,6 +103,9 @@ pub(super) struct Keepalive {
     counts: ProbeCounts,
     /// Until then, the node's latest probe takes the place of its station's.
     spared_until: Option<Instant>,
+    /// How many of the node's probes have done so. The count saturates.
+    #[cfg(feature = "alloc")]
+    spared: u8,
 }
 
 impl Keepalive {
@@ -115,6 +118,8 @@ impl Keepalive {
             answered: None,
             counts: ProbeCounts::default(),
             spared_until: None,
+            #[cfg(feature = "alloc")]
+            spared: 0,
         }
     }
 
@@ -158,23 +163,27 @@ impl Keepalive {
     /// most of an idle link's data. A short interval shows that data is cheap.
     #[cfg(feature = "alloc")]
     pub(super) fn shares_packets(&self) -> bool {
-        self.counts.sent >= EXACT_PROBES && self.every >= PROBE_EVERY
+        self.counts.sent + u64::from(self.spared) >= EXACT_PROBES && self.every >= PROBE_EVERY
     }
 
-    /// Whether the next probe should go with a frame that is sent now.
+    /// Whether the next probe should go with a packet that is sent now.
     #[cfg(feature = "alloc")]
     pub(super) fn is_nearly_due(&self, now: Instant) -> bool {
         let is_near = |due: Instant| due.saturating_since(now) <= MAX_LEAD;
         self.shares_packets() && self.spared_until.is_none() && self.deadline().is_some_and(is_near)
     }
 
-    /// Lets a node's probe take the place of the station's next one, if the node has answered one
-    /// lately. An operator who has chosen a short interval wants every probe.
+    /// Lets a node's probe take the place of the station's next one, once the node has answered
+    /// one. An operator who has chosen a short interval wants every probe. Returns whether the
+    /// station must probe now all the same.
     #[cfg(feature = "alloc")]
-    pub(super) fn handle_node_probe(&mut self, now: Instant) {
-        let is_recent = |it: ProbeAnswer| now.saturating_since(it.heard.mono) < OWN_PROBE_EVERY;
-        let is_spared = self.every >= PROBE_EVERY && self.answered.is_some_and(is_recent);
-        self.spared_until = is_spared.then(|| now.saturating_add(self.every + MAX_LAG));
+    pub(super) fn handle_node_probe(&mut self, now: Instant) -> bool {
+        let Some(answered) = self.answered.filter(|_| self.every >= PROBE_EVERY) else {
+            return false;
+        };
+        self.spared_until = Some(now.saturating_add(self.every + MAX_LAG));
+        self.spared = self.spared.saturating_add(1);
+        now.saturating_since(answered.heard.mono) >= OWN_PROBE_EVERY
     }
 
     /// Brings the next probe forward to now, unless one is under way.

@@ -28,7 +28,7 @@ use crate::{LinkId, NodeId, RealmId};
 /// node probes seldom.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval on a link whose periodic frames share packets. Every third `progress` is then due
-/// just before a probe, and takes that along.
+/// just before a probe, which then carries its acknowledgement or travels with it.
 const SHARED_INTERVAL: Duration = Duration::from_millis(9_800);
 
 #[derive(Debug, Default)]

@@ -29,7 +29,7 @@ fn idle_reader(bed: &mut Testbed) -> (Host, Frames) {
 }
 
 #[test]
-fn both_probes_of_an_idle_reader_travel_with_other_frames() {
+fn the_probe_of_an_idle_reader_acknowledges_a_progress() {
     let mut bed = Testbed::private("demo/acme");
     let (_, frames) = idle_reader(&mut bed);
     let (mut rounds, mut lone_probes) = (0, 0);
@@ -41,7 +41,9 @@ fn both_probes_of_an_idle_reader_travel_with_other_frames() {
         moment.sort_unstable();
         match moment[..] {
             [] | ["progress" | "pong"] => {}
-            ["ping", "ping", "pong", "progress"] => rounds += 1,
+            // The station's hourly probe travels with its `pong`.
+            ["ping", "pong", "pong"] => {}
+            ["ping", "progress"] => rounds += 1,
             _ => lone_probes += 1,
         }
     }

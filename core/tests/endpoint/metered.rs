@@ -191,7 +191,7 @@ fn eleven_last_values_cost_one_key_each() {
 fn a_publisher_that_has_not_heard_its_station_for_over_a_minute_looks_its_distributor_up() {
     for (pause, lookups) in [(64 * SECOND, 0), (66 * SECOND, 4)] {
         let mut device = Device::new(Some(LONG_PROBE));
-        device.report(SECOND * 10);
+        device.report(MINUTE);
         device.report(pause);
         device.lookups.store(0, Ordering::Relaxed);
         (0..4).for_each(|_| device.report(pause));

@@ -238,7 +238,7 @@ fn a_step_of_the_wall_alone_costs_one_probe() {
 }
 
 #[test]
-fn an_idle_link_costs_one_probe_per_end_and_interval() {
+fn an_idle_link_costs_one_probe_per_interval() {
     let mut net = Net::new(5);
     let station = net.station(StationConfig::new(signer(1)));
     let client = net.client(ClientConfig::new(signer(2)), &[station]);
@@ -246,7 +246,8 @@ fn an_idle_link_costs_one_probe_per_end_and_interval() {
     let here = net.at(client).status().links[0].probes;
     let there = net.at_station(station).status().links[0].probes;
     assert_eq!((here.sent, here.missed, here.stray), (20, 0, 0));
-    assert_eq!(here, there);
+    // The station leaves the probing to the node, once that has answered.
+    assert_eq!((there.sent, there.missed, there.stray), (2, 0, 0));
     let status = net.at(client).status().links[0];
     assert_eq!((status.state, status.links), (LinkState::Up, 1));
 }

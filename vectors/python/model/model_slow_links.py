@@ -9,8 +9,8 @@ from model_station import Json
 SLOW_LINKS = 32768
 DEFAULT_INTERVAL_MS = 30_000
 PROGRESS_MS = 10_000
-# How late a node's probe may come, and how often a station probes a node that probes.
-LAG_MS, OWN_PROBE_MS = 2000, 3_600_000
+# How late a node's probe may come. No trace lasts until the station's own hourly probe.
+LAG_MS = 2000
 
 
 @dataclass
@@ -40,8 +40,7 @@ class End:
         self.frame_left = 0
         self.probe_at, self.misses = self.interval, 0
         self.missed_probe_end = 0
-        self.follows_node = False
-        self.answered_at: int | None = None
+        self.follows_node = self.was_answered = False
         # Until then, the node's latest probe takes the place of the station's.
         self.spared_until = 0
         self.progress_at: int | None = None
@@ -82,10 +81,9 @@ class End:
             self.progress_at = self.now + PROGRESS_MS
         elif "pong" in step:
             self.probe_at, self.misses = self.waits.pop("liveness_lost").due, 0
-            self.answered_at = self.now
-        elif "ping" in step and self.follows_node and self.answered_at is not None:
-            is_recent = self.now - self.answered_at < OWN_PROBE_MS
-            self.spared_until = self.now + self.interval + LAG_MS if is_recent else 0
+            self.was_answered = True
+        elif "ping" in step and self.follows_node and self.was_answered:
+            self.spared_until = self.now + self.interval + LAG_MS
         elif "received" in step and self.has_bit:
             rise = step["received"] - total(self.log, "out")
             if rise > 0:

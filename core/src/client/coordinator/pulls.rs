@@ -15,9 +15,10 @@ use crate::crypto::PeriodKey;
 use crate::wire::Publication;
 use crate::{Duration, GroupId, Now, Refusal};
 
-/// How long the inbox stays after a pull has got its keys. It then closes before the station's
-/// first `progress`. After a failure it stays longer, because a retry will need it.
-const LINGER_AFTER_KEYS: Duration = Duration::from_secs(5);
+/// How long the inbox stays after a pull has got its keys or a lasting refusal. It then closes
+/// before the station's first `progress`, and a revoked node does not keep asking for it. After any
+/// other failure it stays longer, because a retry will soon need it.
+const LINGER_AFTER_ANSWER: Duration = Duration::from_secs(5);
 
 impl Client {
     /// For the check of an export: the key of a sealed publication, as a replay would get it.
@@ -96,7 +97,10 @@ impl Client {
                 self.release_inbox(realm, INBOX_LINGER);
             }
             Task::Finish(wish, reply) => {
-                let linger = reply.as_ref().map_or(INBOX_LINGER, |_| LINGER_AFTER_KEYS);
+                let linger = match &reply {
+                    Err(reason) if reason.is_passing() => INBOX_LINGER,
+                    _ => LINGER_AFTER_ANSWER,
+                };
                 self.release_inbox(realm, linger);
                 self.groups.conditions.has_wrong_clock = self.clock_error().is_some();
                 let update = self.groups.finish_pull(now, group, wish, reply)?;

@@ -226,8 +226,9 @@ impl<T: PendingOutput> Connections<T> {
         match *frame {
             Frame::Ping(nonce) => {
                 connection.answer(&Frame::Pong(nonce));
-                if connection.node_interval().is_some() {
-                    connection.link.keepalive.handle_node_probe(now.mono);
+                let is_from_node = connection.node_interval().is_some();
+                if is_from_node && connection.link.keepalive.handle_node_probe(now.mono) {
+                    connection.probe(now);
                 }
                 connection.add_probe_to_packet(now);
             }

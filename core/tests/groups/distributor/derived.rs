@@ -144,6 +144,17 @@ fn ask(site: &mut Deployment, procedure: &str, which: KeySelector) -> Result<Vec
     Ok(keys_in(&call(site, (procedure, which), false)?))
 }
 
+/// Asks for neighbouring keys before `time`, so that the reader gets whole ranges from now on.
+fn begin_replay(site: &mut Deployment, secret: &DistributorSecret, mut time: u64) {
+    let mut longest = 0;
+    for _ in 0..4 {
+        let key = key_at(secret, false, time);
+        longest = longest.max(ask(site, HISTORY, KeySelector::One(key.id)).unwrap().len());
+        time = key.start - 1;
+    }
+    assert!(longest > 1);
+}
+
 fn keys_in(answer: &[u8]) -> Vec<Key> {
     let ids = each(answer, "id", |value| value.bytes()?.try_into().ok());
     let [starts, ends] =
@@ -168,6 +179,8 @@ proptest! {
     ) {
         let secret = secret(1, rotation);
         let site = &mut site(with(&secret));
+        let start = now(site);
+        begin_replay(site, &secret, start);
         jump(site, phase as i64);
         let current = ask(site, KEYS, KeySelector::Current).unwrap();
         let time = now(site);
@@ -234,7 +247,9 @@ proptest! {
             prop_assert!(!open.is_empty() && open.iter().all(|value| !closed.contains(value)));
         }
         // The grant decides, whichever distributor is asked.
-        let time = now(ordinary) - age;
+        let time = now(ordinary);
+        begin_replay(ordinary, &secret, time);
+        let time = time - age;
         let [open, closed] = [false, true].map(|kind| (HISTORY, KeySelector::One(key_at(&secret, kind, time).id)));
         let refused = Err("not_authorized".to_owned());
         prop_assert_eq!(&call(ordinary, closed, false), &refused);
@@ -358,6 +373,7 @@ fn a_clock_that_is_ahead_after_a_restart_reveals_only_the_requested_period() {
         now(site) / (256 * MINUTE) * (256 * MINUTE) - 1,
     );
     let which = KeySelector::One(wanted.id);
+    begin_replay(site, &secrets[0], stopped_at);
     assert_eq!(ask(site, HISTORY, which), Ok(vec![wanted]));
     let earlier = key_at(&secrets[0], false, stopped_at - 256 * MINUTE);
     assert_eq!(
@@ -372,6 +388,7 @@ fn a_clock_that_is_ahead_after_a_restart_reveals_only_the_requested_period() {
     }
     let stored = store(site);
     restart(site, &secrets, Some(&stored));
+    begin_replay(site, &secrets[0], stopped_at);
     assert_eq!(ask(site, HISTORY, which).unwrap().len(), 256);
 }
 
