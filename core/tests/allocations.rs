@@ -276,6 +276,8 @@ fn an_idle_link_with_an_idle_subscription_takes_no_allocation() {
             info.count_total
         );
     }
-    let probes = station.status().links[0].probes;
+    let probes = measured.client.status().links[0].probes;
     assert_eq!((probes.sent, probes.missed), (66, 0));
+    let probes = station.status().links[0].probes;
+    assert_eq!((probes.sent, probes.missed), (2, 0));
 }

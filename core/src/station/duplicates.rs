@@ -16,7 +16,7 @@
 //!
 //! If no entry can be evicted, or if a publication's own entry may have been, the station refuses
 //! the publication as `dedup_full`. It makes an exception for the entries of another station's
-//! persistent log.
+//! persistent log, and for the messages of calls that a peer forwards.
 
 use alloc::string::String;
 use core::num::NonZeroU64;

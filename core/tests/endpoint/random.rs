@@ -87,39 +87,16 @@ fn a_reader_beyond_a_backup_gets_a_gap_although_the_log_has_grown_again() {
 }
 
 #[test]
-fn a_reply_from_a_peer_passes_a_station_that_can_remember_no_more() {
-    let at = |station| Role {
-        serves: true,
-        only_station: Some(station),
-        ..Role::default()
-    };
-    let mut plan = Plan::new(Realm::Open(None), 2, vec![at(0), at(1), at(0)]);
-    plan.stations.limits = vec![limits::FEW_COPIES];
-    plan.steps = vec![
-        Step::Wait(5),
-        Step::Hold(1),
-        Step::Call(0, 1, 60),
-        Step::Wait(1),
-    ];
-    // These calls fill the table of the first station alone.
-    plan.steps
-        .extend([[Step::Call(2, 2, 60), Step::Wait(1)]; 40].concat());
-    let failures = run(&plan);
-    assert!(failures.is_empty(), "{failures:?}");
-}
-
-#[test]
 fn a_fact_may_expire_while_its_station_restarts_from_a_backup() {
     let reader = Role {
         reads: Some(TOPICS[0]),
         ..Role::default()
     };
     let mut plan = Plan::new(Realm::Open(Some(3_600)), 1, vec![reader, Role::default()]);
-    // Each early end of a link lengthens the node's next pause.
     plan.steps = vec![Step::Wait(330)];
-    plan.steps
-        .extend([[Step::Wait(1), Step::Restore(0)]; 12].concat());
-    plan.steps.push(Step::Publish(1, TOPICS[2], Some(1)));
+    // Each early end of a link lengthens the node's next pause.
+    let publish = Step::Publish(1, TOPICS[2], Some(1));
+    (plan.steps).extend([[Step::Restore(0), publish, Step::Wait(1)]; 12].concat());
     let failures = run(&plan);
     assert!(failures.is_empty(), "{failures:?}");
 }

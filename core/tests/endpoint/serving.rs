@@ -1,5 +1,6 @@
 //! What becomes of requests and replies when a service finishes, loses its link or sleeps.
 
+mod crowded;
 mod finishing;
 mod outages;
 mod sleeping;

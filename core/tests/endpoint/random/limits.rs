@@ -35,14 +35,12 @@ pub(super) const OF_NODES: [Limit<ClientLimits>; 10] = [
     limit!(resting_lanes: 2),
 ];
 
-pub(super) const FEW_COPIES: Limit<StationLimits> = limit!(dedup_entries: 64);
-
 pub(super) const OF_STATIONS: [Limit<StationLimits>; 6] = [
     limit!(publish_window: 2),
     limit!(answers: 2),
     limit!(ring_items: 4),
     limit!(peer_ring_items: 2),
-    FEW_COPIES,
+    limit!(dedup_entries: 64),
     // A kept log then has room in memory for only a few entries.
     limit!(ring_bytes: 32_768, publication_bytes: 16_384),
 ];
