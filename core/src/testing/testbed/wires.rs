@@ -32,6 +32,9 @@ pub(super) enum Change {
     Restore,
 }
 
+/// The time, the writer and the length of a write.
+type MeteredWrite = (Instant, Host, usize);
+
 #[derive(Debug, Default)]
 pub(super) struct Wires {
     /// The bed's true time.
@@ -47,8 +50,8 @@ pub(super) struct Wires {
     ends: BTreeMap<Socket, End>,
     opened: u64,
     news: BTreeSet<(Instant, Socket)>,
-    /// A host, and the writes to and from it: the time, the writer and the length of each.
-    pub(super) metered: Option<(Host, Vec<(Instant, Host, usize)>)>,
+    /// A host, and the writes to and from it.
+    pub(super) metered: Option<(Host, Vec<MeteredWrite>)>,
 }
 
 /// The state of an open socket.
