@@ -10,8 +10,13 @@ use crate::group;
 #[path = "../../../core/src/base/collections/btree"]
 mod compact {
     mod iter;
+    mod leaf;
     mod leaves;
-    pub(super) mod map;
+    mod map;
+    mod store;
+    mod tree;
+
+    pub(super) type BTreeMap<K, V> = map::Map<K, V, tree::Tree<K, V>>;
 }
 
 const THINNED: u64 = 100_000;
@@ -23,7 +28,7 @@ macro_rules! with_both_trees {
         let mut group = group($criterion, concat!("tree/", $name), $entries as usize);
         group.sample_size(10);
         group.bench_function("compact", |bencher| {
-            use compact::map::BTreeMap as $Map;
+            use compact::BTreeMap as $Map;
             bencher.iter(|| $run);
         });
         group.bench_function("standard", |bencher| {

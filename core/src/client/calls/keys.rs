@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 
 use super::types::KEY_LIFE;
 use crate::call::{CallContext, CallKey, MessageId, ReplyKey, Suite};
-use crate::collections::btree::{BTreeMap, BTreeSet};
+use crate::collections::btree::{BTreeMap, TreeSet};
 use crate::{Entropy, Instant, NodeId};
 
 /// The most messages that one generation of keys answers.
@@ -25,7 +25,7 @@ const MAX_REQUESTS: usize = 32 * 1024;
 #[derive(Debug)]
 struct Generation {
     keys: BTreeMap<Suite, CallKey>,
-    seen: BTreeSet<(NodeId, MessageId)>,
+    seen: TreeSet<(NodeId, MessageId)>,
     created: Instant,
 }
 
@@ -57,7 +57,7 @@ impl CallKeys {
             self.0.truncate(1);
             self.0.push_front(Generation {
                 keys: BTreeMap::new(),
-                seen: BTreeSet::new(),
+                seen: TreeSet::new(),
                 created: now,
             });
         }

@@ -19,7 +19,7 @@ use super::types::Sequence;
 use crate::NodeId;
 use crate::api::delivery::Delivery;
 use crate::api::notice::{Item, Notice};
-use crate::collections::btree::BTreeMap;
+use crate::collections::btree::{BTreeMap, TreeMap};
 use crate::wire::LanePosition;
 
 /// The most holes of one subscription.
@@ -136,7 +136,7 @@ pub(super) fn merge<'a>(
 #[derive(Debug, Default)]
 pub(super) struct Holes {
     /// The holes of each topic. The oldest epoch comes first.
-    epochs: BTreeMap<(u64, NodeId), BTreeMap<Box<str>, Ranges>>,
+    epochs: TreeMap<(u64, NodeId), BTreeMap<Box<str>, Ranges>>,
     sequences: usize,
     len: usize,
 }

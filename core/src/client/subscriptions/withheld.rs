@@ -20,7 +20,7 @@ use crate::api::limits::fleet::{SEQUENCES, room_for};
 use crate::base::time::WallMs;
 use crate::code::UnopenedReason;
 use crate::collections::RangeSet;
-use crate::collections::btree::{BTreeMap, Entry};
+use crate::collections::btree::{Entry, TreeMap};
 use crate::keyring::ACCEPT_MS;
 use crate::wire::SKEW_MS;
 
@@ -50,7 +50,7 @@ impl Numbers {
 
 #[derive(Debug, Default)]
 pub(super) struct Withheld {
-    sequences: BTreeMap<(NodeId, String, u64), Numbers>,
+    sequences: TreeMap<(NodeId, String, u64), Numbers>,
     /// When the last of the facts expires.
     until: WallMs,
     /// Whether a later run gets expired facts too.

@@ -11,7 +11,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::api::delivery::ViewPart;
-use crate::collections::btree::BTreeMap;
+use crate::collections::btree::TreeMap;
 use crate::{Duration, Instant, NodeId, WallMs};
 
 /// The pause before a round. It doubles while any refusal may pass.
@@ -41,7 +41,7 @@ pub(super) enum Admitted {
 
 #[derive(Debug, Default)]
 pub(super) struct Refusals {
-    topics: BTreeMap<String, Refused>,
+    topics: TreeMap<String, Refused>,
     /// The publishers of the last round in their order, each with the date of its newest fact.
     round: Vec<(NodeId, WallMs)>,
     /// Whether the last round has left out a publisher.
@@ -99,7 +99,7 @@ impl Refusals {
         if self.round_at.take_if(|at| *at <= now).is_none() {
             return &[];
         }
-        let mut dates = BTreeMap::new();
+        let mut dates = TreeMap::new();
         for refused in self.topics.values().filter(|it| it.may_pass) {
             let date = dates.entry(refused.publisher).or_insert(refused.date);
             *date = refused.date.max(*date);

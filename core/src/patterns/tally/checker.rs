@@ -21,7 +21,7 @@ use super::chain::{Chain, Received};
 use super::{Demand, Proof, Signed};
 use crate::api::limits::fleet::{MEMBERS, SEQUENCES, room_for};
 use crate::code::UnprovenReason;
-use crate::collections::btree::{BTreeMap, BTreeSet};
+use crate::collections::btree::{TreeMap, TreeSet};
 use crate::wire::cbor::{Reader, Writer};
 use crate::{NodeId, Notice, WallMs, topic};
 
@@ -37,16 +37,16 @@ const MAX_DEBTS_EACH: usize = 8192;
 #[derive(Debug)]
 pub struct Checker {
     filter: String,
-    chains: BTreeMap<NodeId, Chain>,
+    chains: TreeMap<NodeId, Chain>,
     /// When the former members among those publishers left.
-    leavings: BTreeMap<NodeId, WallMs>,
+    leavings: TreeMap<NodeId, WallMs>,
     limit: usize,
     debts: usize,
     /// The chains that have changed since the last commit, as they were then. `None` stands for a
     /// chain that did not exist yet.
-    committed: BTreeMap<NodeId, Option<Box<Chain>>>,
+    committed: TreeMap<NodeId, Option<Box<Chain>>>,
     /// The chains that may have a notice.
-    pending: BTreeSet<NodeId>,
+    pending: TreeSet<NodeId>,
     /// The notices that a position does not cover. They follow those of the chains.
     notices: VecDeque<Notice>,
     /// The percentage of the last warning.
@@ -58,12 +58,12 @@ impl Checker {
     pub fn new(filter: &str, limit: usize) -> Self {
         Self {
             filter: filter.into(),
-            chains: BTreeMap::new(),
-            leavings: BTreeMap::new(),
+            chains: TreeMap::new(),
+            leavings: TreeMap::new(),
             limit,
             debts: 0,
-            committed: BTreeMap::new(),
-            pending: BTreeSet::new(),
+            committed: TreeMap::new(),
+            pending: TreeSet::new(),
             notices: VecDeque::new(),
             reported_fill: 0,
         }
@@ -147,7 +147,7 @@ impl Checker {
     /// Queues a notice for each publisher whose proof falls short of `demand`. Call it after a
     /// final review, once there is no further notice.
     pub fn judge(&mut self, demand: &Demand, listed: &[NodeId], received: &dyn Received) {
-        let mut all = BTreeSet::from_iter(received.publishers());
+        let mut all = TreeSet::from_iter(received.publishers());
         all.extend(listed.iter().chain(self.chains.keys()).copied());
         // A station could hide the key that has replaced a former one.
         let has_successor = self.proofs().any(|proof| Some(proof.until) >= demand.until);
@@ -202,7 +202,7 @@ impl Checker {
 
     /// The chains at the last commit, for [`restore`](Self::restore).
     pub(crate) fn encode_committed(&self) -> Vec<u8> {
-        let mut all: BTreeMap<_, _> = self.chains.iter().map(|(id, it)| (id, Some(it))).collect();
+        let mut all: TreeMap<_, _> = self.chains.iter().map(|(id, it)| (id, Some(it))).collect();
         all.extend(self.committed.iter().map(|(id, it)| (id, it.as_deref())));
         let mut out = Vec::new();
         for chain in all.into_values().flatten() {
@@ -227,7 +227,7 @@ impl Checker {
     /// Forgets the proofs that end first. Finding them is slow, so it takes a sixteenth at once.
     #[cold]
     fn evict(&mut self) {
-        let mut oldest = BTreeSet::new();
+        let mut oldest = TreeSet::new();
         for (publisher, chain) in &self.chains {
             oldest.insert((chain.debts() > 0, chain.proof().until, *publisher));
         }

@@ -2,20 +2,20 @@
 //! compiles to less code.
 
 use core::borrow::Borrow;
-use core::fmt;
-use core::iter::Map;
 use core::ops::RangeBounds;
+use core::{fmt, iter};
 
-use super::iter::{IntoIter, Keys, Range};
-use super::map::BTreeMap;
+use super::iter::{Keys, Range};
+use super::map::Map;
+use super::store::Store;
 
 /// Each method behaves like its namesake in [`alloc::collections::BTreeSet`].
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct BTreeSet<K>(BTreeMap<K, ()>);
+#[derive(Clone)]
+pub(crate) struct Set<K, S>(Map<K, (), S>);
 
-impl<K> BTreeSet<K> {
+impl<K, S: Store<K, ()>> Set<K, S> {
     pub(crate) const fn new() -> Self {
-        Self(BTreeMap::new())
+        Self(Map::new())
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -26,7 +26,7 @@ impl<K> BTreeSet<K> {
         self.0.is_empty()
     }
 
-    pub(crate) fn iter(&self) -> Keys<'_, K, ()> {
+    pub(crate) fn iter(&self) -> Keys<S::Iter<'_>> {
         self.0.keys()
     }
 
@@ -51,7 +51,7 @@ impl<K> BTreeSet<K> {
     }
 }
 
-impl<K: Ord> BTreeSet<K> {
+impl<K: Ord, S: Store<K, ()>> Set<K, S> {
     pub(crate) fn contains<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
         K: Borrow<Q>,
@@ -71,8 +71,8 @@ impl<K: Ord> BTreeSet<K> {
         self.extend(core::mem::take(other));
     }
 
-    pub(crate) fn range(&self, keys: impl RangeBounds<K>) -> Range<'_, K> {
-        Range::new(self.0.range(keys))
+    pub(crate) fn range(&self, keys: impl RangeBounds<K>) -> Range<S::Iter<'_>> {
+        Range(self.0.range(keys).0)
     }
 
     pub(crate) fn extract_if(
@@ -89,19 +89,27 @@ impl<K: Ord> BTreeSet<K> {
     }
 }
 
-impl<K> Default for BTreeSet<K> {
+impl<K, S: Store<K, ()>> Default for Set<K, S> {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl<K: fmt::Debug> fmt::Debug for BTreeSet<K> {
+impl<K: fmt::Debug, S: Store<K, ()>> fmt::Debug for Set<K, S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.iter()).finish()
     }
 }
 
-impl<K: Ord> Extend<K> for BTreeSet<K> {
+impl<K: PartialEq, S: Store<K, ()>> PartialEq for Set<K, S> {
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0
+    }
+}
+
+impl<K: Eq, S: Store<K, ()>> Eq for Set<K, S> {}
+
+impl<K: Ord, S: Store<K, ()>> Extend<K> for Set<K, S> {
     fn extend<I: IntoIterator<Item = K>>(&mut self, keys: I) {
         for key in keys {
             self.insert(key);
@@ -109,13 +117,13 @@ impl<K: Ord> Extend<K> for BTreeSet<K> {
     }
 }
 
-impl<'a, K: Ord + Copy> Extend<&'a K> for BTreeSet<K> {
+impl<'a, K: Ord + Copy, S: Store<K, ()>> Extend<&'a K> for Set<K, S> {
     fn extend<I: IntoIterator<Item = &'a K>>(&mut self, keys: I) {
         self.extend(keys.into_iter().copied());
     }
 }
 
-impl<K: Ord> FromIterator<K> for BTreeSet<K> {
+impl<K: Ord, S: Store<K, ()>> FromIterator<K> for Set<K, S> {
     fn from_iter<I: IntoIterator<Item = K>>(keys: I) -> Self {
         let mut set = Self::new();
         set.extend(keys);
@@ -123,18 +131,18 @@ impl<K: Ord> FromIterator<K> for BTreeSet<K> {
     }
 }
 
-impl<K> IntoIterator for BTreeSet<K> {
+impl<K, S: Store<K, ()>> IntoIterator for Set<K, S> {
     type Item = K;
-    type IntoIter = Map<IntoIter<K, ()>, fn((K, ())) -> K>;
+    type IntoIter = iter::Map<S::IntoIter, fn((K, ())) -> K>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.0.into_iter().map(|(key, ())| key)
     }
 }
 
-impl<'a, K> IntoIterator for &'a BTreeSet<K> {
+impl<'a, K, S: Store<K, ()>> IntoIterator for &'a Set<K, S> {
     type Item = &'a K;
-    type IntoIter = Keys<'a, K, ()>;
+    type IntoIter = Keys<S::Iter<'a>>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.iter()

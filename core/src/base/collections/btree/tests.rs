@@ -5,8 +5,11 @@ use core::ops::Bound;
 
 use proptest::prelude::*;
 
-use super::map::{BTreeMap, Entry, MAX_LEAF};
-use super::set::BTreeSet;
+use super::leaf::OneLeaf;
+use super::map::{self, Entry};
+use super::store::Store;
+use super::tree::MAX_LEAF;
+use super::{BTreeMap, BTreeSet};
 
 /// Enough keys for several leaves.
 const KEYS: u16 = 8 * MAX_LEAF as u16;
@@ -68,7 +71,11 @@ macro_rules! same {
     }};
 }
 
-fn apply(change: Change, map: &mut BTreeMap<u16, u32>, model: &mut model::BTreeMap<u16, u32>) {
+fn apply(
+    change: Change,
+    map: &mut map::Map<u16, u32, impl Store<u16, u32>>,
+    model: &mut model::BTreeMap<u16, u32>,
+) {
     match change {
         Change::Insert(key) => same!(map, model, |it| it.insert(key, key.into())),
         Change::Fill(from, to) => {
@@ -115,31 +122,48 @@ fn apply(change: Change, map: &mut BTreeMap<u16, u32>, model: &mut model::BTreeM
     }
 }
 
+fn compare<S: Store<u16, u32> + Clone>(
+    mut map: map::Map<u16, u32, S>,
+    steps: Vec<(Change, u16, Bounds)>,
+) {
+    let (map, model) = (&mut map, &mut model::BTreeMap::new());
+    for (change, key, keys) in steps {
+        apply(change, map, model);
+        same!(map, model, |it| (it.len(), it.is_empty(), it.keys().len()));
+        same!(map, model, |it| (
+            it.contains_key(&key),
+            it.get(&key).copied()
+        ));
+        same!(map, model, |it| it.get_mut(&key).copied());
+        assert!(map.iter().eq(model.iter()));
+        assert!(map.keys().eq(model.keys()) && map.values().eq(model.values()));
+        assert!(map.range(keys).eq(model.range(keys)));
+        assert!(map.range(keys).rev().eq(model.range(keys).rev()));
+        assert!(map.keys().rev().eq(model.keys().rev()));
+        assert_eq!(map.first_key_value(), model.first_key_value());
+        assert_eq!(map.last_key_value(), model.last_key_value());
+    }
+    assert!(map.clone().into_iter().eq(model.clone()));
+    // The copy has other leaves.
+    let mut copy = map::Map::<_, _, S>::from_iter(model.clone());
+    assert_eq!(*map, copy);
+    *copy.entry(0).or_default() += 1;
+    assert_ne!(*map, copy);
+}
+
 proptest! {
     #[test]
     fn the_map_behaves_like_the_standard_one(
         steps in prop::collection::vec((change(), 0..KEYS, bounds()), 0..60),
     ) {
-        let (map, model) = (&mut BTreeMap::new(), &mut model::BTreeMap::new());
-        for (change, key, keys) in steps {
-            apply(change, map, model);
-            same!(map, model, |it| (it.len(), it.is_empty(), it.keys().len()));
-            same!(map, model, |it| (it.contains_key(&key), it.get(&key).copied()));
-            same!(map, model, |it| it.get_mut(&key).copied());
-            assert!(map.iter().eq(model.iter()));
-            assert!(map.keys().eq(model.keys()) && map.values().eq(model.values()));
-            assert!(map.range(keys).eq(model.range(keys)));
-            assert!(map.range(keys).rev().eq(model.range(keys).rev()));
-            assert!(map.keys().rev().eq(model.keys().rev()));
-            assert_eq!(map.first_key_value(), model.first_key_value());
-            assert_eq!(map.last_key_value(), model.last_key_value());
-        }
-        assert!(map.clone().into_iter().eq(model.clone()));
-        // The copy has other leaves.
-        let mut copy = BTreeMap::from_iter(model.clone());
-        assert_eq!(*map, copy);
-        *copy.entry(0).or_default() += 1;
-        assert_ne!(*map, copy);
+        compare(BTreeMap::new(), steps);
+    }
+
+    #[test]
+    fn the_map_of_firmware_behaves_like_the_standard_one(
+        steps in prop::collection::vec((change(), 0..KEYS, bounds()), 0..60),
+    ) {
+        compare(map::Map::<_, _, OneLeaf<_, _>>::new(), steps);
     }
 
     #[test]
@@ -171,8 +195,8 @@ proptest! {
 
 /// The bytes that a map holds.
 fn heap<K, V>(map: &BTreeMap<K, V>) -> usize {
-    let entries: usize = map.leaves.iter().map(Vec::capacity).sum();
-    entries * size_of::<(K, V)>() + map.leaves.capacity() * size_of::<Vec<(K, V)>>()
+    let entries: usize = map.store.leaves.iter().map(Vec::capacity).sum();
+    entries * size_of::<(K, V)>() + map.store.leaves.capacity() * size_of::<Vec<(K, V)>>()
 }
 
 #[test]
@@ -200,6 +224,21 @@ fn a_thinned_map_returns_its_memory() {
     }
 }
 
+#[test]
+fn a_thinned_leaf_returns_its_memory() {
+    type Map = map::Map<u32, u32, OneLeaf<u32, u32>>;
+    let ways: [fn(&mut Map); 2] = [
+        |map| map.retain(|key, _| *key < 10),
+        |map| (10..1000).for_each(|key| _ = map.remove(&key)),
+    ];
+    for thin in ways {
+        let mut map = Map::from_iter((0..1000).map(|key| (key, key)));
+        thin(&mut map);
+        assert_eq!(map.len(), 10);
+        assert!(map.store.0.capacity() <= 20);
+    }
+}
+
 /// A change can move the whole list of leaves, so that list must shrink with the map.
 #[test]
 fn the_leaves_of_a_thinned_map_merge() {
@@ -220,7 +259,7 @@ fn the_leaves_of_a_thinned_map_merge() {
         thin(&mut map);
         assert!(map.keys().copied().eq((0..LEN).step_by(64)));
         for key in (0..LEN).step_by(64) {
-            let (leaves, len) = (map.leaves.len(), map.len());
+            let (leaves, len) = (map.store.leaves.len(), map.len());
             assert!(leaves <= 1 + len / 16, "{leaves} for {len}, way {way}");
             assert_eq!(map.pop_first(), Some((key, key)));
         }
@@ -236,10 +275,10 @@ fn a_long_queue_rarely_moves_its_leaves() {
         if key < 9 * LEN {
             queue.insert(key + LEN, [key + LEN; 16]);
         }
-        let leaves = queue.leaves.len();
+        let leaves = queue.store.leaves.len();
         assert_eq!(queue.pop_first(), Some((key, [key; 16])));
         // The list becomes shorter only if its leaves move.
-        moved += if queue.leaves.len() < leaves {
+        moved += if queue.store.leaves.len() < leaves {
             leaves
         } else {
             0
@@ -248,5 +287,5 @@ fn a_long_queue_rarely_moves_its_leaves() {
     }
     assert!(moved as u64 <= LEN, "{moved} leaves have moved");
     assert!(most_leaves as u64 <= LEN / 4 + 2, "{most_leaves} leaves");
-    assert_eq!((queue.leaves.len(), queue.len()), (1, 0));
+    assert_eq!((queue.store.leaves.len(), queue.len()), (1, 0));
 }
