@@ -36,5 +36,6 @@ pub use self::coordinator::Client;
 pub use self::status::{
     ClientStatus, GroupStatus, LinkState, LinkStatus, RefusedUnsealed, SourceStatus,
 };
+pub(crate) use self::subscriptions::StartProofs;
 pub use self::subscriptions::SubscriptionStatus;
 pub(crate) use self::types::{Numbered, Settled, StoredPublication};

@@ -281,7 +281,7 @@ impl Upstream {
         let id = self.subscriptions.insert(UpstreamSubscription {
             realm: request.realm,
             filter: request.filter.clone(),
-            wants_tallies: request.wants_tallies,
+            wants_tallies: request.wants_tallies(),
             until: request.until,
             view_link: request.view_link,
             readers: vec![reader],

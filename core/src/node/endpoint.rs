@@ -114,10 +114,18 @@ pub struct Endpoint {
     /// The stations that have a connection, but no [`Step::Linked`] for it yet.
     unannounced: Vec<StationRef>,
     /// Since when `finish` has waited for outcomes. It is `None` again once the client is closed.
-    finishing: Option<Instant>,
+    finishing: Option<Finishing>,
     /// Present if the test bed audits the driver.
     #[cfg(feature = "testbed")]
     log: Option<driver_log::DriverLog>,
+}
+
+/// The wait between `finish` and `close`.
+#[derive(Clone, Copy, Debug)]
+struct Finishing {
+    since: Instant,
+    /// A pointer, so that firmware which never finishes does not link the code for closing.
+    advance: fn(&mut Endpoint, Now) -> bool,
 }
 
 /// Publishing and reading.
@@ -304,7 +312,10 @@ impl Endpoint {
     /// longer while bytes advance.
     pub fn finish(&mut self, now: Now) {
         if !self.links.pump.is_closed() {
-            self.finishing.get_or_insert(now.mono);
+            self.finishing.get_or_insert(Finishing {
+                since: now.mono,
+                advance: Self::advance_finish,
+            });
             #[cfg(feature = "testbed")]
             for service in self.client().application_services() {
                 log_call!(self.log, took(crate::Ready::Service(service), false));
@@ -395,19 +406,16 @@ impl Endpoint {
                 Next::Idle if self.sending.has_waiting() && !has_retried => {
                     has_retried = true;
                     // The wait for outcomes begins when the client has the last submission.
-                    self.finishing = self.finishing.map(|_| now.mono);
+                    if let Some(finishing) = &mut self.finishing {
+                        finishing.since = now.mono;
+                    }
                     if let Some((id, refusal)) = self.sending.retry(&mut self.links, now) {
                         let result = Err(Error::Refused(refusal));
                         record!(self, now, Entry::settled(id.0, &result));
                         return Step::Settled(id, result);
                     }
                 }
-                Next::Idle if self.is_ready_to_close(now) => {
-                    let (is_over, client) = (self.awaits_stations(), self.client_mut());
-                    if ReplyWait::new(client).end(client, now, is_over).is_some() {
-                        self.close(now);
-                    }
-                }
+                Next::Idle if self.finishing.is_some_and(|it| (it.advance)(self, now)) => {}
                 Next::Idle if self.links.have_ended() && self.positions.is_empty() => {
                     return Step::Finished;
                 }
@@ -538,8 +546,21 @@ impl Endpoint {
         })
     }
 
+    /// Closes a finishing endpoint once its waits are over. Returns false if it can only wait.
+    fn advance_finish(&mut self, now: Now) -> bool {
+        if !self.is_ready_to_close(now) {
+            return false;
+        }
+        let (is_over, client) = (self.awaits_stations(), self.client_mut());
+        if ReplyWait::new(client).end(client, now, is_over).is_some() {
+            self.close(now);
+        }
+        true
+    }
+
     fn is_ready_to_close(&self, now: Now) -> bool {
-        let Some(since) = self.finishing.filter(|_| !self.sending.has_waiting()) else {
+        let Some(Finishing { since, .. }) = self.finishing.filter(|_| !self.sending.has_waiting())
+        else {
             return false;
         };
         let waited = now.mono.saturating_since(since);

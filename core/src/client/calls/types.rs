@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::call::{MessageId, RequestId};
+use crate::call::{CallError, MessageId, RequestId};
 use crate::wire::Frame;
 use crate::{Duration, Instant, LinkId, Now, RealmId};
 
@@ -56,6 +56,11 @@ pub(in crate::client) enum Kind {
     Reply(RequestId),
     /// A key, an immediate refusal or the answer of a distributor. It ends with its links.
     Answer,
+}
+
+/// Whether a station cannot take a copy. Any other failure is the end of a link or of the time.
+pub(in crate::client) fn is_refusal(error: &CallError) -> bool {
+    !matches!(error, CallError::NoStation | CallError::TimedOut)
 }
 
 /// The whole milliseconds that remain until the deadline of a call.

@@ -7,6 +7,7 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use super::Client;
 use crate::api::action::{Action, Ready};
 use crate::api::delivery::{Delivery, PolicyCheck};
 use crate::base::time::{Now, WallMs};
@@ -30,7 +31,7 @@ pub(super) struct ClientHost<'a> {
     pub(super) checks: &'a SignatureChecks,
     pub(super) admission: &'a mut Admission,
     pub(super) groups: &'a mut Groups,
-    pub(super) views: &'a mut Views,
+    pub(super) views: &'a mut Views<Client>,
     pub(super) reports: &'a mut Reports,
     pub(super) actions: &'a mut Actions,
     /// Whether a station's position covers an event that has not reached the lanes yet.
@@ -132,7 +133,7 @@ impl Host for ClientHost<'_> {
     }
 
     fn offsets(&self, id: SubscriptionId) -> Option<Vec<StationOffset>> {
-        let nothing_held = !self.is_within_event && self.checks.is_idle();
+        let nothing_held = !self.is_within_event && self.checks.backlog().0 == 0;
         nothing_held.then(|| self.upstream.offsets(id))?
     }
 

@@ -27,7 +27,7 @@ impl Client {
 
     /// The open views, and the wall time by which they let values expire.
     pub(crate) fn open_views(&self) -> (WallMs, &[View]) {
-        (self.now.wall, &self.views.open)
+        (self.now.wall, self.views.open.items())
     }
 
     /// The entry for a new reader that shares a subscription which a station has already accepted.

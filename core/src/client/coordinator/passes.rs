@@ -22,12 +22,10 @@ impl Client {
         for link in self.links.ids() {
             self.show_pass(link);
             // The station may have refused or withdrawn subscriptions for lack of this pass.
-            for id in self.upstream.ids() {
-                self.request_upstream(id, link);
-            }
+            self.reception.subscribe_on(self, link);
         }
-        for view in &mut self.presence {
-            view.handle_pass();
+        if let Some(presence) = self.presence.get_mut() {
+            presence.handle_pass();
         }
         self.update_presence();
         self.calls.mailboxes.handle_new_pass();

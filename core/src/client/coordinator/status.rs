@@ -99,16 +99,16 @@ impl Client {
         self.duplicates.report_memory(&mut report);
         self.checks.report_key_memory(&mut report);
         self.admission.report_memory(&mut report, limits);
-        self.checks.report_pending_memory(&mut report);
+        self.checks.report_pending_memory(&mut report, limits);
         self.publishing.report_memory(&mut report, limits);
         self.groups.report_memory(&mut report, limits);
         self.records.report_memory(&mut report);
-        self.calls.report_memory(&mut report);
-        if let views @ [_, ..] = &self.views.open[..] {
+        self.calls.report_memory(&mut report, self.services.state());
+        if let views @ [_, ..] = self.views.open.items() {
             let bytes = views.iter().map(|view| view.memory()).sum();
             report.add("views", views.len(), limits.subscriptions, bytes);
         }
-        if let views @ [_, ..] = &self.presence[..] {
+        if let views @ [_, ..] = self.presence.items() {
             let bytes = views.iter().map(|view| view.memory()).sum();
             report.add("presence", views.len(), limits.subscriptions, bytes);
         }

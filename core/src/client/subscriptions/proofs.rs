@@ -12,6 +12,7 @@
 //! once the reader has taken all that was queued at that time, so a slow reader causes no false
 //! alarm.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::lanes::Lanes;
@@ -21,6 +22,7 @@ use super::types::LaneKey;
 use crate::api::delivery::Delivery;
 use crate::api::notice::{Item, Notice};
 use crate::api::request::{Sources, Start, Subscribe};
+use crate::base::optional::Part;
 use crate::base::time::{Duration, Instant, WallMs};
 use crate::tally::{Checker, Demand, Fate, MAX_CHAINS, Range, Received, Signed};
 use crate::{NodeId, RealmId, SubscriptionId};
@@ -39,10 +41,52 @@ struct Review {
     horizon: Option<WallMs>,
 }
 
+/// What a subscriber needs from its proofs, which are an [optional](crate::base::optional) part.
+pub(super) trait Proving: Part<State = Proofs> {
+    fn handle_accepted(&mut self, now: WallMs);
+
+    /// Whether an item is a tally that the reader does not get.
+    fn absorbs(&self, item: &Item) -> bool;
+
+    /// Follows a fact or a tally that has left the queue. Returns whether the reader gets it.
+    ///
+    /// An invalid tally is ignored, so the next one breaks the chain.
+    fn handle_taken(&mut self, taken: &Delivery, had: &Had<'_>) -> bool;
+
+    /// Returns a notice that precedes the item at the queue position `next`.
+    fn poll(&mut self, next: u64, had: &Had<'_>) -> Option<Notice>;
+
+    /// Plans a review at the queue position `at`, unless one waits there already.
+    fn plan_review(&mut self, cx: &mut Context<'_>, at: u64, is_final: bool);
+
+    /// Sets the timer for a look at the proofs soon.
+    fn schedule(&mut self, cx: &mut Context<'_>);
+
+    /// Handles the timer. Returns whether a review may find anything now.
+    fn handle_timeout(&mut self, cx: &mut Context<'_>) -> bool;
+
+    /// Commits what the reader has reached.
+    fn commit(&mut self);
+
+    fn encode_committed(&mut self) -> Vec<u8>;
+
+    fn memory(&self) -> usize;
+}
+
+/// Creates the proofs of a subscription. Only [`Subscribe::complete`] puts one into a request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StartProofs(pub(super) fn(SubscriptionId, &Subscribe) -> Box<dyn Proving>);
+
+impl Default for StartProofs {
+    fn default() -> Self {
+        Self(|id, request| Box::new(Proofs::new(id, request)))
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Proofs {
     id: SubscriptionId,
-    pub(super) checker: Checker,
+    checker: Checker,
     demand: Option<Demand>,
     listed: Vec<NodeId>,
     /// Whether the reader gets the tallies themselves, for an export.
@@ -68,7 +112,7 @@ pub(super) struct Had<'a> {
 }
 
 impl Proofs {
-    pub(super) fn new(id: SubscriptionId, request: &Subscribe) -> Self {
+    fn new(id: SubscriptionId, request: &Subscribe) -> Self {
         let mut checker = Checker::new(&request.filter, MAX_CHAINS);
         checker.restore(request.resume.as_ref().map_or(&[], |it| it.proofs()));
         Self {
@@ -93,21 +137,22 @@ impl Proofs {
         }
     }
 
-    pub(super) fn handle_accepted(&mut self, now: WallMs) {
+    fn look_after(&mut self, cx: &mut Context<'_>, pause: Duration) {
+        let (timer, at) = (Timer::Proofs(self.id), cx.now.mono.saturating_add(pause));
+        cx.shared.timers.advance(timer, &mut self.timer, Some(at));
+    }
+}
+
+impl Proving for Proofs {
+    fn handle_accepted(&mut self, now: WallMs) {
         self.began.get_or_insert(now);
     }
 
-    /// Whether an item is a tally that the reader does not get.
-    #[inline]
-    pub(super) fn absorbs(&self, item: &Item) -> bool {
+    fn absorbs(&self, item: &Item) -> bool {
         !self.shows_tallies && matches!(item, Item::Fact(fact) if fact.is_tally())
     }
 
-    /// Follows a fact or a tally that has left the queue. Returns whether the reader gets it.
-    ///
-    /// An invalid tally is ignored, so the next one breaks the chain.
-    #[inline]
-    pub(super) fn handle_taken(&mut self, taken: &Delivery, had: &Had<'_>) -> bool {
+    fn handle_taken(&mut self, taken: &Delivery, had: &Had<'_>) -> bool {
         if !taken.is_tally() {
             self.checker.handle_fact(taken.publisher(), had);
             return true;
@@ -127,9 +172,7 @@ impl Proofs {
         is_judged && self.shows_tallies
     }
 
-    /// Returns a notice that precedes the item at the queue position `next`.
-    #[inline]
-    pub(super) fn poll(&mut self, next: u64, had: &Had<'_>) -> Option<Notice> {
+    fn poll(&mut self, next: u64, had: &Had<'_>) -> Option<Notice> {
         loop {
             if let Some(notice) = self.checker.poll(had) {
                 return Some(notice);
@@ -144,8 +187,7 @@ impl Proofs {
         }
     }
 
-    /// Plans a review at the queue position `at`, unless one waits there already.
-    pub(super) fn plan_review(&mut self, cx: &mut Context<'_>, at: u64, is_final: bool) {
+    fn plan_review(&mut self, cx: &mut Context<'_>, at: u64, is_final: bool) {
         if is_final || self.review.is_none() {
             let horizon = cx.host.horizon(self.id);
             self.review = Some(Review {
@@ -158,13 +200,11 @@ impl Proofs {
         self.schedule(cx);
     }
 
-    /// Sets the timer for a look at the proofs soon.
-    pub(super) fn schedule(&mut self, cx: &mut Context<'_>) {
+    fn schedule(&mut self, cx: &mut Context<'_>) {
         self.look_after(cx, REVIEW_PAUSE);
     }
 
-    /// Handles the timer. Returns whether a review may find anything now.
-    pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) -> bool {
+    fn handle_timeout(&mut self, cx: &mut Context<'_>) -> bool {
         self.timer = None;
         let Some(at) = self.checker.review_at() else {
             return false;
@@ -174,9 +214,16 @@ impl Proofs {
         left.is_zero()
     }
 
-    fn look_after(&mut self, cx: &mut Context<'_>, pause: Duration) {
-        let (timer, at) = (Timer::Proofs(self.id), cx.now.mono.saturating_add(pause));
-        cx.shared.timers.advance(timer, &mut self.timer, Some(at));
+    fn commit(&mut self) {
+        self.checker.commit();
+    }
+
+    fn encode_committed(&mut self) -> Vec<u8> {
+        self.checker.encode_committed()
+    }
+
+    fn memory(&self) -> usize {
+        self.checker.memory()
     }
 }
 

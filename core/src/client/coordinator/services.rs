@@ -1,0 +1,215 @@
+//! Connects the parts behind a client's services to its frames, links and timers.
+//!
+//! Those parts exist only from the first `serve` on. `calls.rs` reaches them through [`Serving`],
+//! and the application through the methods in `serving.rs`.
+
+use super::Client;
+use super::calls::LinkSink;
+use crate::base::optional::{Optional, Part};
+use crate::call::{CallError, Message, RequestId, Response, ServiceId};
+use crate::client::calls::{Calls, Envelope, Kind, Outages, Received, Services};
+use crate::wire::Publication;
+use crate::{Entropy, Instant, LinkId, NodeId, Now, RealmId, StationRef, soonest};
+
+/// What a client needs from its services, which are an [optional](crate::base::optional) part.
+pub(super) trait Serving: Part<State = Services> {
+    /// Handles a message from a caller, and returns the service that has become ready. `verify`
+    /// checks its signature, and `may_be_old` says whether a request for a service must meet its
+    /// signed deadline.
+    fn handle_message(
+        &mut self,
+        cx: &mut Context<'_>,
+        message: (&Publication<'_>, Message<'_>),
+        verify: &mut dyn FnMut() -> bool,
+        may_be_old: &dyn Fn(ServiceId) -> bool,
+    ) -> Option<ServiceId>;
+
+    /// Notes an event, and returns its realm if it belongs to a mailbox that drains.
+    fn handle_event(&mut self, link: LinkId, id: u64) -> Option<RealmId>;
+
+    /// Returns `None` if the `pong` does not belong to a mailbox that drains.
+    fn handle_pong(&mut self, cx: &mut Context<'_>, link: LinkId, nonce: &[u8; 16]) -> Option<()>;
+
+    /// Learns what has become of the copy of a reply for one station.
+    fn handle_result(&mut self, id: RequestId, station: StationRef, result: &Result<(), CallError>);
+
+    /// Queues the kept replies on a new link.
+    fn add_link(&mut self, calls: &mut Calls, link: LinkId, station: StationRef);
+
+    fn remove_link(&mut self, link: LinkId);
+
+    /// Refuses the unread requests that have expired during a sleep. Returns false if no request
+    /// was open.
+    fn handle_sleep(&mut self, cx: &mut Context<'_>) -> bool;
+
+    /// Advances the mailboxes that drain, and queues the refusals that need wait no longer.
+    fn advance(&mut self, cx: &mut Context<'_>);
+
+    /// Whether the caller of a reply may still be reconnecting to a station.
+    fn expects_caller(
+        &self,
+        now: Instant,
+        id: RequestId,
+        station: StationRef,
+        outages: &Outages,
+    ) -> bool;
+
+    fn poll_timeout(&self) -> Option<Instant>;
+
+    fn handle_timeout(&mut self, now: Instant);
+}
+
+/// The other parts that the services use.
+pub(super) struct Context<'a> {
+    now: Now,
+    id: NodeId,
+    pub(super) calls: &'a mut Calls,
+    pub(super) sink: LinkSink<'a>,
+    entropy: &'a mut Entropy,
+}
+
+impl Client {
+    pub(super) fn serving_parts(&mut self) -> (&mut Optional<dyn Serving>, Context<'_>) {
+        let cx = Context {
+            now: self.now,
+            id: self.id,
+            calls: &mut self.calls,
+            sink: LinkSink::new(self.now.mono, &mut self.links, &mut self.actions),
+            entropy: &mut self.entropy,
+        };
+        (&mut self.services, cx)
+    }
+
+    /// Calls the services with their context, if the client has ever served.
+    pub(super) fn with_services<R>(
+        &mut self,
+        call: impl FnOnce(&mut dyn Serving, &mut Context<'_>) -> R,
+    ) -> Option<R> {
+        let (services, mut cx) = self.serving_parts();
+        Some(call(services.get_mut()?, &mut cx))
+    }
+}
+
+impl Serving for Services {
+    fn handle_message(
+        &mut self,
+        cx: &mut Context<'_>,
+        message: (&Publication<'_>, Message<'_>),
+        verify: &mut dyn FnMut() -> bool,
+        may_be_old: &dyn Fn(ServiceId) -> bool,
+    ) -> Option<ServiceId> {
+        match (self.responder)
+            .handle_message(cx.now, cx.id, message, verify, may_be_old, cx.entropy)?
+        {
+            Received::Answer(answer) => {
+                self.drains.send_answer(answer, &mut cx.calls.sender);
+                None
+            }
+            Received::Ready(service) => Some(service),
+        }
+    }
+
+    fn handle_event(&mut self, link: LinkId, id: u64) -> Option<RealmId> {
+        self.drains.handle_event(link, id)
+    }
+
+    fn handle_pong(&mut self, cx: &mut Context<'_>, link: LinkId, nonce: &[u8; 16]) -> Option<()> {
+        self.drains
+            .handle_pong(cx.now.mono, link, nonce, &mut cx.sink)
+    }
+
+    fn handle_result(
+        &mut self,
+        id: RequestId,
+        station: StationRef,
+        result: &Result<(), CallError>,
+    ) {
+        self.replies.handle_result(id, station, result);
+    }
+
+    fn add_link(&mut self, calls: &mut Calls, link: LinkId, station: StationRef) {
+        self.replies
+            .resend(station, |reply| calls.sender.push_to(link, reply));
+    }
+
+    fn remove_link(&mut self, link: LinkId) {
+        self.drains.remove_link(link);
+    }
+
+    fn handle_sleep(&mut self, cx: &mut Context<'_>) -> bool {
+        if self.responder.len() == 0 {
+            return false;
+        }
+        for request in self.responder.handle_sleep(cx.now) {
+            self.keep_reply(cx, request, Response::Busy, 0);
+        }
+        true
+    }
+
+    fn advance(&mut self, cx: &mut Context<'_>) {
+        let lost = (self.drains).advance(cx.now.mono, &mut cx.calls.sender, &mut cx.sink);
+        cx.calls.answers_lost += lost;
+        while let Some(request) = self.drains.poll_unread() {
+            self.keep_reply(cx, request, Response::NoProcedure, 0);
+        }
+    }
+
+    fn expects_caller(
+        &self,
+        now: Instant,
+        id: RequestId,
+        station: StationRef,
+        outages: &Outages,
+    ) -> bool {
+        self.replies.expects_caller(now, id, station, outages)
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        let replies = soonest(self.drains.poll_timeout(), self.replies.poll_timeout());
+        soonest(self.responder.poll_timeout(), replies)
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        self.responder.handle_timeout(now);
+        self.replies.handle_timeout(now);
+    }
+}
+
+impl Services {
+    /// Queues a reply of one of the application's services, whose body has `len` bytes. Returns
+    /// `None` if the request is no longer open.
+    pub(super) fn keep_reply(
+        &mut self,
+        cx: &mut Context<'_>,
+        request: RequestId,
+        response: Response<'_>,
+        len: usize,
+    ) -> Option<()> {
+        let came = self.responder.came(request)?;
+        let mut reply = self.seal_reply(cx, request, response, &[])?;
+        if self.can_take_reply(cx.calls, len) {
+            reply.kind = Kind::Reply(request);
+            cx.calls.sender.push(&reply);
+            let copies = cx.calls.sender.links().len();
+            self.replies.keep(reply, came, len, copies);
+        } else {
+            cx.calls.answers_lost += 1;
+        }
+        Some(())
+    }
+
+    pub(super) fn can_take_reply(&self, calls: &Calls, len: usize) -> bool {
+        calls.is_connected() || self.replies.has_room(len)
+    }
+
+    pub(super) fn seal_reply(
+        &mut self,
+        cx: &mut Context<'_>,
+        request: RequestId,
+        response: Response<'_>,
+        fallbacks: &[&[u8]],
+    ) -> Option<Envelope> {
+        cx.entropy.refresh();
+        (self.responder).reply(cx.now, request, response, fallbacks, cx.entropy)
+    }
+}
