@@ -508,3 +508,17 @@ fn a_lag_includes_the_counts_of_evicted_notices() {
     // Six facts and the one that conflicted.
     assert_eq!((missed + got.len() as u64 - 1, notices), (7, 1));
 }
+
+#[test]
+fn a_dropped_fact_that_was_overtaken_gets_its_notice_before_it_arrives_late() {
+    let early = Fact {
+        published_at: at(301_100).wall,
+        ..Fact::numbered(2)
+    };
+    let mut node = Node::new(2, open());
+    node.seq(at(1000), 0, 1);
+    node.fact(at(1000), 0, early);
+    node.seq(at(1000), 0, 3);
+    node.fact(at(1200), 1, early);
+    assert_eq!(node.words(), ["1", "3", "dropped out_of_date 1", "*2"]);
+}

@@ -2,7 +2,7 @@
 //! its reader of the loss.
 //!
 //! A publication counts once, however many copies are dropped. Its count is withdrawn if another
-//! copy is accepted before the notice is issued.
+//! copy is accepted before the notice is issued, and before a later number has overtaken it.
 //!
 //! That matters because each station sends its own copy. `DropReports` merges the counts into one
 //! `Dropped` notice per reason, and this type adds a ring of the latest dropped publications, by
