@@ -57,6 +57,7 @@ pub use payload::{
 pub use positions::{LanePosition, Positions, PositionsFault, StationPosition};
 #[cfg(feature = "alloc")]
 pub(crate) use positions::{LaneView, PositionsLayout, encode_positions, wrapper};
+pub(crate) use publication::LIFETIME_MS;
 pub use publication::{Body, DEFAULT_TTL_MS, Draft, MAX_TTL_MS, NUMBER_LIMIT, Publication, Sealed};
 #[cfg(feature = "alloc")]
 pub use run::Run;

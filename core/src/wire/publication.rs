@@ -26,6 +26,8 @@ pub const MAX_TTL_MS: u32 = 3_600_000;
 
 /// The time to live of a publication without `ttl_ms`, in milliseconds.
 pub const DEFAULT_TTL_MS: u32 = 600_000;
+/// The time from the date of such a publication to its expiry.
+pub(crate) const LIFETIME_MS: u64 = DEFAULT_TTL_MS as u64 + super::SKEW_MS;
 
 /// The content of a publication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -18,10 +18,7 @@ use crate::NodeId;
 use crate::base::time::WallMs;
 use crate::collections::sort;
 use crate::inbound::epoch_guess::EpochGuess;
-use crate::wire::{DEFAULT_TTL_MS, SKEW_MS};
-
-/// The time from a publication's date to its expiry, unless it has a time to live of its own.
-pub(super) const LIFETIME_MS: u64 = DEFAULT_TTL_MS as u64 + SKEW_MS;
+use crate::wire::LIFETIME_MS;
 
 /// A sequence is brief if its last publication followed the start of its epoch within this time.
 const BRIEF_MS: u64 = 10 * 60_000;

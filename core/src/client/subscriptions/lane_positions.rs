@@ -13,14 +13,15 @@
 
 use alloc::vec::Vec;
 
-use super::eviction::{self, Candidate, Evicted, LIFETIME_MS};
+use super::eviction::{self, Candidate, Evicted};
 use super::types::Sequence;
 use crate::api::notice::{Item, Notice};
 use crate::base::time::WallMs;
 use crate::collections::sort;
 use crate::inbound::epoch_guess::EpochGuess;
 use crate::wire::{
-    LanePosition, LaneView, Positions, PositionsLayout, StationPosition, encode_positions,
+    LIFETIME_MS, LanePosition, LaneView, Positions, PositionsLayout, StationPosition,
+    encode_positions,
 };
 
 /// A position with more sequences than this also says when each was last seen, so that the

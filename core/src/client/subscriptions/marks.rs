@@ -19,7 +19,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
-use super::eviction::{self, Candidate, Evicted, LIFETIME_MS};
+use super::eviction::{self, Candidate, Evicted};
 use super::holes::{MAX_HOLES, Ranges, merge};
 use super::lane_positions::{self, saved_sequences};
 use super::withheld::Withheld;
@@ -28,7 +28,7 @@ use crate::api::delivery::Delivery;
 use crate::api::notice::{Item, Notice, SequenceId};
 use crate::base::time::{Now, WallMs};
 use crate::collections::sorted_list::SortedList;
-use crate::wire::{LaneView, Positions, StationPosition};
+use crate::wire::{LIFETIME_MS, LaneView, Positions, StationPosition};
 
 /// The most ranges of passed numbers per sequence. Further numbers stay open as holes.
 const MAX_PASSED: usize = 16;

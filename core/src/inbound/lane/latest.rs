@@ -16,7 +16,7 @@
 
 use super::{Lane, LaneNotice, Mode, NOTICES_PER_CALL, Offer, OfferResult, OrderSlot};
 use crate::base::time::{Duration, Instant, WallMs};
-use crate::wire::{DEFAULT_TTL_MS, SKEW_MS};
+use crate::wire::LIFETIME_MS;
 
 /// The number of facts that a lower epoch needs to take over.
 const TAKEOVER_FACTS: u8 = 3;
@@ -25,7 +25,7 @@ const TAKEOVER_SILENCE: Duration = Duration::from_secs(10);
 
 /// The `until` of a lane whose newest fact has this date, whatever its time to live.
 pub(crate) fn until_of_date(date: WallMs) -> WallMs {
-    date.saturating_add(u64::from(DEFAULT_TTL_MS) + SKEW_MS)
+    date.saturating_add(LIFETIME_MS)
 }
 
 /// The result of [`LatestFilter::judge`].

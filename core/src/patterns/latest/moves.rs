@@ -6,7 +6,6 @@
 //! the view had. If the station does not, the view shows the value and reports a gap.
 
 use alloc::vec::Vec;
-use core::mem;
 
 use crate::{Delivery, WallMs};
 
@@ -43,15 +42,9 @@ impl HeldValues {
 
     /// Takes the values that need not wait any longer.
     pub(super) fn take_if(&mut self, is_due: impl Fn(&Delivery, WallMs) -> bool) -> Vec<Delivery> {
-        let mut due = Vec::new();
-        for (value, stored_by) in mem::take(&mut self.values) {
-            if is_due(&value, stored_by) {
-                self.bytes -= value.weight();
-                due.push(value);
-            } else {
-                self.values.push((value, stored_by));
-            }
-        }
+        let due = (self.values).extract_if(.., |(value, stored_by)| is_due(value, *stored_by));
+        let due = Vec::from_iter(due.map(|(value, _)| value));
+        self.bytes -= due.iter().map(Delivery::weight).sum::<usize>();
         due
     }
 

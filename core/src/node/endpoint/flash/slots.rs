@@ -14,11 +14,11 @@ use alloc::vec::Vec;
 
 use super::format::{Checksum, SlotValue, Unreadable};
 use crate::outbox::Signature;
-use crate::wire::{DEFAULT_TTL_MS, SKEW_MS};
+use crate::wire::LIFETIME_MS;
 use crate::{Duration, Instant, Now, WallMs};
 
 /// A second more than the life of a signature without a time to live of its own.
-const QUIET_MS: u64 = DEFAULT_TTL_MS as u64 + SKEW_MS + 1_000;
+const QUIET_MS: u64 = LIFETIME_MS + 1_000;
 
 #[derive(Debug)]
 pub(super) struct Slots {
