@@ -118,6 +118,21 @@ fn members_pull_keys_and_a_removal_survives_a_kill() {
 
 #[test]
 #[ignore = "slow"]
+fn sub_subscribes_while_it_waits_for_its_keys() {
+    let org = Org::new();
+    let alice = org.member("alice", "sub demo/acme/a --from members --wait 2m");
+    wait_until(|| {
+        let unsealed = org.start(0, "pub demo/acme/a -m unsealed --key bob.key");
+        unsealed.awaits("published 1").err().contains("routed 1")
+    });
+    let _distributor = org.distributor("");
+    let alice = alice.awaits("carried by");
+    org.member("bob", "pub demo/acme/a -m hello").exits(0);
+    assert_eq!(alice.awaits("hello").out(), "hello\n");
+}
+
+#[test]
+#[ignore = "slow"]
 fn mistakes_name_the_next_step_and_publish_nothing() {
     let org = Org::new();
     for (code, flags, message) in [
