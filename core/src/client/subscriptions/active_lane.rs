@@ -271,9 +271,9 @@ impl ActiveLane {
                 return None;
             }
             if item.repeat.is_some() {
-                next = self.decide_repeat(now, key, next, repeats)?;
+                next = self.decide_repeat(now, topics.hash(key.topic), next, repeats)?;
             } else if item.sealed() {
-                repeats.handle_opened(key, item);
+                repeats.handle_opened(topics.hash(key.topic), item);
             }
         }
         Some(stream_item(key, topics, next))
@@ -285,7 +285,7 @@ impl ActiveLane {
     fn decide_repeat(
         &mut self,
         now: Now,
-        key: &LaneKey,
+        topic_hash: u64,
         repeat: LaneItem<Delivery>,
         repeats: &Repeats,
     ) -> Option<LaneItem<Delivery>> {
@@ -299,7 +299,7 @@ impl ActiveLane {
             return None;
         };
         if !item.is_conflicting() {
-            repeats.is_conflict(key, &item).then_some(())?;
+            repeats.is_conflict(topic_hash, &item).then_some(())?;
             if !self.machine.add_conflict(now, epoch, seq) {
                 return Some(LaneItem::Conflict {
                     epoch,
