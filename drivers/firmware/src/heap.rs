@@ -8,6 +8,7 @@ use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use embedded_alloc::LlffHeap;
 
 use crate::HEAP_BYTES;
+use crate::host::log;
 
 static mut MEMORY: MaybeUninit<[u8; HEAP_BYTES]> = MaybeUninit::uninit();
 static PEAK: AtomicUsize = AtomicUsize::new(0);
@@ -36,6 +37,9 @@ unsafe impl GlobalAlloc for Measured {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller meets the same conditions.
         let at = unsafe { self.0.alloc(layout) };
+        if at.is_null() {
+            log!("the heap is full");
+        }
         PEAK.fetch_max(
             (at as usize + layout.size()).saturating_sub(start()),
             Relaxed,

@@ -12,6 +12,12 @@ macro_rules! log {
 }
 pub(crate) use log;
 
+/// Logs an error that the device cannot recover from, and stops it.
+macro_rules! fail {
+    ($($argument:tt)*) => { $crate::host::stop(format_args!($($argument)*)) };
+}
+pub(crate) use fail;
+
 struct Console;
 
 impl Write for Console {
@@ -36,7 +42,9 @@ pub(crate) fn random() -> [u8; 32] {
 pub(crate) fn load<const N: usize>(name: &CStr) -> [u8; N] {
     let mut bytes = [0; N];
     let complete = read(name, &mut bytes).is_some_and(|read| read.len() == N);
-    assert!(complete, "provide {N} bytes in the file {name:?}");
+    if !complete {
+        fail!("provide {N} bytes in the file {}", text(name));
+    }
     bytes
 }
 
@@ -51,7 +59,13 @@ pub(crate) fn store(name: &CStr, bytes: &[u8]) {
     // SAFETY: the call reads `bytes.len()` bytes.
     let write = |file| unsafe { syscall!(WRITE, file, bytes.as_ptr(), bytes.len()) };
     let unwritten = with_file(name, W_TRUNC_BINARY, write);
-    assert!(unwritten == Some(0), "cannot write the file {name:?}");
+    if unwritten != Some(0) {
+        fail!("cannot write the file {}", text(name));
+    }
+}
+
+pub(crate) fn text(name: &CStr) -> &str {
+    name.to_str().unwrap_or_default()
 }
 
 pub(crate) fn with_file(
@@ -67,9 +81,18 @@ pub(crate) fn with_file(
     Some(result)
 }
 
+/// A release build does not read `info`, so the compiler leaves out the messages and places of all
+/// panics, and the code that formats them.
 #[panic_handler]
 fn panic(info: &core::panic::PanicInfo<'_>) -> ! {
-    log!("panic {}", info.message());
+    if cfg!(debug_assertions) {
+        fail!("{info}");
+    }
+    fail!("of unknown cause: set a breakpoint here, or build with debug assertions")
+}
+
+pub(crate) fn stop(reason: fmt::Arguments<'_>) -> ! {
+    log!("panic {reason}");
     loop {
         debug::exit(debug::EXIT_FAILURE);
     }

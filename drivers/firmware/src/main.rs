@@ -65,7 +65,7 @@ fn main() -> ! {
     let subscription = node
         .join_group(now, realm, GROUP)
         .and_then(|()| node.subscribe(now, realm, FILTER, Sources::Nodes(&publishers)))
-        .unwrap_or_else(|refusal| panic!("{refusal}"));
+        .unwrap_or_else(|refusal| host::fail!("{refusal}"));
 
     let mut serial = Serial::new(uart, channel);
     let (mut opened, mut published, mut subscribed) = (0, 0, false);
@@ -111,7 +111,7 @@ fn publish(now: Now, node: &mut Node<'_>, realm: RealmId, count: u64) -> bool {
             node.epochs_kept(epoch);
         }
         Err(Refusal::NoStation | Refusal::WouldBlock) => {}
-        Err(refusal) => panic!("{refusal}"),
+        Err(refusal) => host::fail!("{refusal}"),
     }
     false
 }

@@ -27,7 +27,7 @@ impl Channel {
         heap::init();
         let key = NodeKey::new(key);
         let channel = Self {
-            dialler: Dialler::new(&key).unwrap_or_else(|fault| panic!("{fault}")),
+            dialler: Dialler::new(&key).unwrap_or_else(|fault| crate::host::fail!("{fault}")),
             station,
             session: None,
         };

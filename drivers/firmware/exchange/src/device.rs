@@ -89,9 +89,9 @@ impl Device {
     }
 
     /// Stops the device, checks its stack and epoch, and returns its ledger entries.
-    pub(crate) fn finish(mut self, stack_budget: usize) -> Result<Vec<String>> {
+    pub(crate) fn finish(mut self, measured_stack: usize) -> Result<Vec<String>> {
         self.qemu.stop();
-        check_memory(&self.qemu, stack_budget)?;
+        check_memory(&self.qemu, measured_stack)?;
         if fs::read(self.files.path().join("epoch"))? == [0; 8] {
             return Err("the firmware did not store its epoch".into());
         }
@@ -124,8 +124,10 @@ pub(crate) fn boot(image: &str, files: &Path, port: &str) -> Result<(Process, Br
     Ok((qemu, bridge))
 }
 
-/// Prints the greatest stack and heap that an image has logged. A full heap makes it panic.
-pub(crate) fn check_memory(qemu: &Process, stack_budget: usize) -> Result {
+/// Prints the greatest stack and heap that an image has logged. A full heap makes it panic, and
+/// the stack may exceed its measured size by 1 %.
+pub(crate) fn check_memory(qemu: &Process, measured_stack: usize) -> Result {
+    let stack_budget = measured_stack * 101 / 100;
     let peak = |prefix| {
         let sizes = qemu.after(prefix);
         sizes.filter_map(|bytes| bytes.parse::<usize>().ok()).max()

@@ -5,15 +5,16 @@
 //! second of three rounds. `drivers/firmware/run` starts this program.
 //!
 //! With `--tls` in place of the C example, the station listens on `tls://`, and no C node takes
-//! part. With `--member` or `--logger`, it runs the test in the file of that name instead.
+//! part. With `--member` or `--sensor`, it runs the test in the file of that name instead.
+//! `--logger` is for the sensor with its outbox.
 
 mod bridge;
 mod device;
 mod ledger;
-mod logger;
 mod member;
 mod process;
 mod realm;
+mod sensor;
 
 use std::process::Command;
 use std::time::Duration;
@@ -34,19 +35,19 @@ struct Plan {
     scheme: &'static str,
     /// The facts of each publisher in one round.
     round: usize,
-    stack_budget: usize,
+    measured_stack: usize,
 }
 
 const PLAIN: Plan = Plan {
     scheme: "tcp",
     round: 5,
-    stack_budget: 16 * 1024,
+    measured_stack: 15_292,
 };
 const TLS: Plan = Plan {
     scheme: "tls",
     // The replay of a round fills a record of 16 KiB, which needs the most heap.
     round: 25,
-    stack_budget: 48 * 1024,
+    measured_stack: 44_948,
 };
 
 const REALM: &str = "plant";
@@ -60,13 +61,13 @@ const SEALED: &str = "plant/sealed/orders";
 
 fn main() -> Result {
     let [_, tidings, c_example, image] = &Vec::from_iter(std::env::args())[..] else {
-        let modes = "C_EXAMPLE | --tls | --member | --logger";
+        let modes = "C_EXAMPLE | --tls | --member | --sensor | --logger";
         return Err(format!("usage: tidings-exchange TIDINGS ({modes}) IMAGE").into());
     };
     if c_example == "--member" {
         return member::run(tidings, image);
-    } else if c_example == "--logger" {
-        return logger::run(tidings, image);
+    } else if c_example == "--sensor" || c_example == "--logger" {
+        return sensor::run(tidings, image, c_example == "--logger");
     }
     let is_tls = c_example == "--tls";
     let plan = if is_tls { TLS } else { PLAIN };
@@ -157,7 +158,7 @@ fn main() -> Result {
 
     ledger::check(
         "firmware",
-        &device.finish(plan.stack_budget)?,
+        &device.finish(plan.measured_stack)?,
         &at_device,
         facts,
     )

@@ -16,6 +16,8 @@ use crate::process::Process;
 use crate::realm::{Realm, provision, stop};
 use crate::{Result, TIMEOUT};
 
+const MEASURED_STACK: usize = 54_632;
+
 pub(crate) fn run(tidings: &str, image: &str) -> Result {
     let (mut realm, mut desk) = (Realm::new(tidings)?, Desk::default());
     realm.restart(6)?;
@@ -33,7 +35,7 @@ pub(crate) fn run(tidings: &str, image: &str) -> Result {
         desk.order(&realm, 1)?;
     }
     desk.wait_for(&mut device)?;
-    stop(device)?;
+    stop(device, MEASURED_STACK)?;
 
     desk.order(&realm, 300)?;
     let (mut device, _) = boot(image, files.path(), &realm.port)?;
@@ -43,7 +45,7 @@ pub(crate) fn run(tidings: &str, image: &str) -> Result {
     desk.order(&realm, 5)?;
     desk.wait_for(&mut device)?;
     println!("member: resumed after a restart of the station");
-    stop(device)?;
+    stop(device, MEASURED_STACK)?;
     if fs::read(files.path().join("epoch"))? == [0; 8] {
         return Err("the firmware did not store its epoch".into());
     }

@@ -14,7 +14,6 @@ use crate::Result;
 use crate::device::check_memory;
 use crate::process::Process;
 
-const STACK_BUDGET: usize = 96 * 1024;
 const DEVICE_SEED: [u8; 32] = [1; 32];
 
 /// Invites the device, and stores the parts of its invitation. None of them is a key of the group.
@@ -36,9 +35,9 @@ pub(crate) fn provision(realm: &Realm) -> Result<TempDir> {
 }
 
 /// Cuts the device's power, and checks its log.
-pub(crate) fn stop(mut device: Process) -> Result {
+pub(crate) fn stop(mut device: Process, measured_stack: usize) -> Result {
     device.stop();
-    check_memory(&device, STACK_BUDGET)?;
+    check_memory(&device, measured_stack)?;
     let mut faults = device.after("loss ").chain(device.after("panic "));
     match faults.next() {
         Some(fault) => Err(format!("the firmware reported {fault}").into()),

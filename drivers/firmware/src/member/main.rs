@@ -26,11 +26,11 @@ mod platform;
 #[path = "../random.rs"]
 mod random;
 
-use host::log;
+use host::{fail, log};
 use line::Line;
 use node::STATION;
 use orders::Orders;
-use tidings::{Action, Now};
+use tidings::Action;
 use tidings_tls::endpoint::{Step, Store};
 
 const HEAP_BYTES: usize = 180 * 1024;
@@ -38,13 +38,8 @@ const HEAP_BYTES: usize = 180 * 1024;
 #[cortex_m_rt::entry]
 fn main() -> ! {
     heap::init();
-    let (uart, mut uptime) = board::init();
-    // Unlike the node without an allocator, an endpoint needs a wall clock.
-    let started = platform::date();
-    let mut clock = || {
-        let mono = uptime.now().mono;
-        Now::new(mono, started.saturating_add(mono.as_micros() / 1000))
-    };
+    let (uart, uptime) = board::init();
+    let mut clock = platform::clock(uptime);
     let mut node = node::start(clock(), u64::from_be_bytes(host::load(c"epoch")));
     let mut orders = Orders::read(clock(), &mut node);
     let mut line = Line::new(uart);
@@ -83,6 +78,6 @@ fn store(request: &Store, orders: &Orders) {
             host::store(c"position", position);
             log!("stored after {:?}", orders.last_done());
         }
-        _ => panic!("this firmware cannot store what the endpoint asks for"),
+        _ => fail!("this firmware cannot store what the endpoint asks for"),
     }
 }

@@ -7,8 +7,9 @@ use tidings::{Duration, Entropy, Group, KeyId, NodeId, Now, RealmId, StationRef,
 use tidings_tls::endpoint::{Address, Endpoint, Settings};
 
 use crate::board::{self, Uart};
+use crate::host::{self, fail};
 use crate::line::{Input, Line};
-use crate::{host, limits, platform};
+use crate::{limits, platform};
 
 pub(crate) const REALM: &str = "demo";
 const GROUP: &str = "demo/acme";
@@ -21,7 +22,7 @@ pub(crate) const STATION: StationRef = StationRef(0);
 pub(crate) fn start(now: Now, epoch: u64) -> Box<Endpoint> {
     let realm = RealmId::of_name(REALM);
     let realm_key = KeyId::new(host::load(c"trust"));
-    let grant = platform::file(c"grant").expect("provide the file grant");
+    let grant = platform::file(c"grant").unwrap_or_else(|| fail!("provide the file grant"));
     let settings = Settings::new(SecretKey::from_seed(host::load(c"key")))
         // The bridge knows where the station is, so only the id matters here.
         .station(Address::tls(
@@ -43,7 +44,7 @@ pub(crate) fn start(now: Now, epoch: u64) -> Box<Endpoint> {
         now,
         Entropy::from_hardware(host::random()),
     );
-    node.unwrap_or_else(|error| panic!("{error}")).into()
+    node.unwrap_or_else(|error| fail!("{error}")).into()
 }
 
 /// Carries out a `Step::Wait`. It passes on what the line has, or sleeps until an interrupt.

@@ -10,7 +10,7 @@ use alloc::string::String;
 use tidings::{Item, Now, RealmId, Sources, Start, Subscribe, SubscriptionId};
 use tidings_tls::endpoint::{Endpoint, Error};
 
-use crate::host::log;
+use crate::host::{fail, log};
 use crate::node::REALM;
 use crate::platform;
 
@@ -26,19 +26,21 @@ pub(crate) struct Orders {
 
 impl Orders {
     /// Continues after the stored position. The first start reads all orders that the station has.
+    // Inlining would keep its temporary values in the stack frame of `main`.
+    #[inline(never)]
     pub(crate) fn read(now: Now, node: &mut Endpoint) -> Self {
         let request = Subscribe::new(RealmId::of_name(REALM), ORDERS, Sources::Invited);
         let request = request.history(Start::Oldest);
         let request = match platform::file(c"position") {
             Some(position) => request
                 .resume_from(&position)
-                .unwrap_or_else(|fault| panic!("{fault}")),
+                .unwrap_or_else(|fault| fail!("{fault}")),
             None => request.committing(),
         };
         Self {
             subscription: node
                 .read_with(now, request)
-                .unwrap_or_else(|error| panic!("{error}")),
+                .unwrap_or_else(|error| fail!("{error}")),
             current: String::new(),
             last_done: String::new(),
         }

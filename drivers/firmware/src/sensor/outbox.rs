@@ -1,52 +1,24 @@
-//! Example firmware that keeps its readings in flash until its station has accepted them. It is a
-//! member like `member/main.rs`, with an [`Outbox`] on the store of `tidings-embedded`.
+//! Keeps the sensor's readings in flash until its station has accepted them, with an [`Outbox`] on
+//! the store of `tidings-embedded`.
 //!
 //! RAM stands in for the flash, so the firmware imitates its power cuts. It drops its node and its
 //! outbox, and starts them again from the store.
 
-#![no_std]
-#![no_main]
-
-extern crate alloc;
-
-#[path = "../board.rs"]
-mod board;
-#[path = "../escape.rs"]
-mod escape;
-#[path = "../heap.rs"]
-mod heap;
-#[expect(dead_code, reason = "this image writes no files")]
-#[path = "../host.rs"]
-mod host;
-#[path = "../member/limits.rs"]
-mod limits;
-#[path = "../member/line.rs"]
-mod line;
-#[path = "../member/node.rs"]
-mod node;
-#[path = "../member/platform.rs"]
-mod platform;
-mod ram_flash;
-#[path = "../random.rs"]
-mod random;
-
-use board::Uart;
 use embassy_futures::block_on;
-use host::log;
-use line::Line;
-use node::{REALM, STATION};
-use ram_flash::{PAGE, PAGES, RamFlash};
 use tidings::endpoint::flash::{Outbox, Work};
 use tidings::endpoint::{self, Step};
 use tidings::{Action, Now, Publish, RealmId};
 use tidings_embedded::store::Store;
 
-const HEAP_BYTES: usize = 180 * 1024;
-const TOPIC: &str = "demo/acme/readings";
+use crate::board::Uart;
+use crate::host::{fail, log};
+use crate::line::Line;
+use crate::node::{self, REALM, STATION};
+use crate::ram_flash::{PAGE, PAGES, RamFlash};
+use crate::{READINGS, TOPIC, report_end};
+
 const SLOTS: u8 = 4;
 const MAX_LEN: usize = 768;
-/// The readings count from 1 to this.
-const READINGS: u32 = 40;
 
 /// What outlasts an imitated power cut.
 struct Device {
@@ -56,25 +28,17 @@ struct Device {
     removals: u32,
 }
 
-#[cortex_m_rt::entry]
-fn main() -> ! {
-    heap::init();
-    let (uart, mut uptime) = board::init();
-    let started = platform::date();
-    let mut clock = || {
-        let mono = uptime.now().mono;
-        Now::new(mono, started.saturating_add(mono.as_micros() / 1000))
-    };
-    // SAFETY: `main` runs once.
+pub(crate) fn run(line: Line<Uart>, clock: &mut dyn FnMut() -> Now) -> ! {
+    // SAFETY: `main` runs once, and this function never returns.
     let flash = unsafe { RamFlash::take() };
     let mut device = Device {
         flash,
-        line: Line::new(uart),
+        line,
         last_stored: 0,
         removals: 0,
     };
     loop {
-        let occasion = device.run(&mut clock);
+        let occasion = device.run(clock);
         log!("restart {occasion}");
         device.line.close();
     }
@@ -85,13 +49,15 @@ impl Device {
     fn run(&mut self, clock: &mut dyn FnMut() -> Now) -> &'static str {
         let (queue, map) = (0..3 * PAGE, 3 * PAGE..PAGES * PAGE);
         let store = block_on(Store::open(&mut self.flash, queue, map, SLOTS, MAX_LEN));
-        let mut store = store.unwrap_or_else(|error| panic!("{error}"));
+        let mut store = store.unwrap_or_else(|error| fail!("{error}"));
         let epoch = block_on(store.epoch()).ok();
         let slots = block_on(store.slots()).ok();
-        let (epoch, slots) = epoch.zip(slots).expect("cannot read the flash");
+        let Some((epoch, slots)) = epoch.zip(slots) else {
+            fail!("cannot read the flash")
+        };
         let mut node = node::start(clock(), epoch);
         let outbox = Outbox::new(&mut node, clock(), slots, MAX_LEN);
-        let mut outbox = outbox.unwrap_or_else(|error| panic!("{error}"));
+        let mut outbox = outbox.unwrap_or_else(|error| fail!("{error}"));
         let (mut is_storing, mut is_done) = (false, false);
         loop {
             let now = clock();
@@ -99,9 +65,7 @@ impl Device {
                 let reading = Publish::new(RealmId::of_name(REALM), TOPIC, &(self.last_stored + 1));
                 is_storing = reading.is_ok_and(|it| outbox.submit(&node, now, it).is_ok());
             } else if outbox.is_empty() && !core::mem::replace(&mut is_done, true) {
-                log!("stack {}", board::stack_used());
-                log!("heap {}", heap::peak());
-                log!("all readings are sent");
+                report_end();
             }
             match outbox.poll(&mut node, now) {
                 Work::Stored(..) => {
