@@ -6,14 +6,18 @@ from functools import partial
 from pathlib import Path
 
 import history
+import rekeys
 import terms
-from releases import CURRENT, FIRST, SIXTH, THIRD, Release
+from releases import CURRENT, FIRST, NINTH, SIXTH, THIRD, Release
 from scene import EXIT_REFUSED, LINES, Check, Scene, Station
 
 SCHEMES = ("tcp", "tls")
 
 
 def checks(release: Release) -> Iterator[Check]:
+    # These wait longest, so they start first.
+    if release == NINTH:
+        yield from rekeys.wire_checks(release)
     old = release.command
     names = {old: "released", CURRENT: "current"}
     for mix, scheme in itertools.product(itertools.product(names, repeat=3), SCHEMES):
