@@ -550,6 +550,7 @@ impl Books {
         let (superseded, refused) = (status.superseded, status.source_refused);
         let mut unopened = reader.unopened.clone();
         let mut silent: [Vec<&Sent>; 3] = Default::default();
+        let mut unopened_in_clear = Vec::<&Sent>::new();
         let excuses = |sent, at| match self.trust.misses(reader, sent, at) {
             [false, false] => 0,
             [true, false] => 1,
@@ -571,6 +572,11 @@ impl Books {
                 && let Some(at) = told.iter().position(fits)
             {
                 told.remove(at);
+                unopened_in_clear.extend(sent.seal.is_none().then_some(sent));
+                continue;
+            }
+            // Unsealed twins are one fact, also if the group's policy remains unknown.
+            if sent.seal.is_none() && unopened_in_clear.iter().any(|it| it.is_twin_of(sent)) {
                 continue;
             }
             // Once a publisher has filled its share of the table, only a lane recognises a copy. It
