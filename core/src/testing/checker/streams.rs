@@ -62,6 +62,8 @@ struct Walk<'a> {
     reader: &'a Reader,
     request: &'a Subscribe,
     arrived: BTreeSet<FactId>,
+    /// The facts that had arrived before the subscriber forgot their sequence.
+    forgotten: BTreeSet<FactId>,
     /// By the number 0 of each sequence.
     sequences: BTreeMap<Number, Progress>,
     /// How many facts the notices count without naming them, and how many holes have needed that.
@@ -93,6 +95,7 @@ impl<'a> Walk<'a> {
             reader,
             request,
             arrived: BTreeSet::new(),
+            forgotten: BTreeSet::new(),
             sequences: BTreeMap::new(),
             unnamed: counts.fold(pending, u64::saturating_add),
             used: 0,
@@ -216,7 +219,9 @@ impl<'a> Walk<'a> {
     /// Each fact of the sequence may now come once more.
     fn forget(&mut self, of: &SequenceId) {
         for known in self.checker.facts.numbered(of, 1, u64::MAX) {
-            self.arrived.remove(&known.id);
+            if self.arrived.remove(&known.id) {
+                self.forgotten.insert(known.id);
+            }
         }
         let progress = self.progress(of);
         (progress.last, progress.skipped) = (None, 0);
@@ -390,7 +395,8 @@ impl<'a> Walk<'a> {
         let mut counted = Vec::new();
         for known in self.checker.facts.numbered(&fact.of, first, last) {
             let seq = known.fact.seq;
-            if self.may_pass_over(at, known) {
+            // The application has a forgotten fact, so a `skipped` for it would break rule 8.
+            if self.forgotten.contains(&known.id) || self.may_pass_over(at, known) {
                 covered.push((seq, seq));
             } else if self.counts.may_include(&known.fact) {
                 counted.push((seq, seq));

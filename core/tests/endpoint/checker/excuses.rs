@@ -386,6 +386,26 @@ fn a_resync_covers_no_fact_after_the_one_from_which_it_continues() {
 }
 
 #[test]
+fn after_a_resync_only_a_number_that_the_reader_has_had_is_no_hole() {
+    let rules = |had: usize, is_skipped: bool| {
+        let mut record = Record::kept();
+        record.limit(|it| it.resting_lanes = 1);
+        let facts: [_; 4] = record.publish(PUMP);
+        record.get(&Vec::from_iter(&facts[..had]));
+        record.notify(resynced(&facts[1]));
+        record.get(&[&facts[1]]);
+        if is_skipped {
+            record.notify(skipped(&facts[2]));
+        }
+        record.get(&[&facts[3]]);
+        record.rules()
+    };
+    assert_eq!(rules(3, false), PASSES);
+    assert_eq!(rules(3, true), [8]);
+    assert_eq!(rules(2, false), [4, 6]);
+}
+
+#[test]
 fn a_station_skips_a_fresh_fact_only_near_its_limits() {
     let mut record = Record::new(1, false, subscription());
     let [fact] = record.publish(PUMP);
