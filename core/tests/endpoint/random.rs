@@ -63,6 +63,11 @@ fn a_view_may_keep_its_value_if_a_refused_fact_has_replaced_a_newer_one() {
     all_pass(wide::draw, [495]);
 }
 
+#[test]
+fn a_forgotten_sequence_that_is_replayed_skips_no_delivered_number() {
+    all_pass(wide::draw, [4148]);
+}
+
 /// Few seeds let a restored log grow beyond a reader's position before that reader returns.
 #[test]
 fn a_reader_beyond_a_backup_gets_a_gap_although_the_log_has_grown_again() {

@@ -194,6 +194,21 @@ impl ActiveLane {
         }
     }
 
+    /// Stops waiting for the numbers just before `fact` that the reader has had before it forgot
+    /// their sequence. The duplicate table drops their copies, so they would never come.
+    #[cold]
+    pub(super) fn pass_over_delivered(&mut self, now: Now, fact: &Fact, repeats: &Repeats) {
+        let Offer { epoch, mut seq, .. } = fact.offer;
+        // Each turn needs another digest, so their number limits the loop.
+        while seq > 1
+            && !self.machine.may_have_taken(epoch, seq - 1)
+            && repeats.has_number(fact, seq - 1)
+            && self.machine.close(now, epoch, seq - 1)
+        {
+            seq -= 1;
+        }
+    }
+
     /// Acts as if all timers had expired, so that the lane stops waiting for every missing message.
     pub(super) fn expire_all(&mut self, now: Now) {
         // No timer of a lane runs for much longer than `order_timeout`, which is at most a minute.
@@ -271,9 +286,9 @@ impl ActiveLane {
                 return None;
             }
             if item.repeat.is_some() {
-                next = self.decide_repeat(now, key, next, repeats)?;
+                next = self.decide_repeat(now, topics.hash(key.topic), next, repeats)?;
             } else if item.sealed() {
-                repeats.handle_opened(key, item);
+                repeats.handle_opened(topics.hash(key.topic), item);
             }
         }
         Some(stream_item(key, topics, next))
@@ -285,7 +300,7 @@ impl ActiveLane {
     fn decide_repeat(
         &mut self,
         now: Now,
-        key: &LaneKey,
+        topic_hash: u64,
         repeat: LaneItem<Delivery>,
         repeats: &Repeats,
     ) -> Option<LaneItem<Delivery>> {
@@ -299,7 +314,7 @@ impl ActiveLane {
             return None;
         };
         if !item.is_conflicting() {
-            repeats.is_conflict(key, &item).then_some(())?;
+            repeats.is_conflict(topic_hash, &item).then_some(())?;
             if !self.machine.add_conflict(now, epoch, seq) {
                 return Some(LaneItem::Conflict {
                     epoch,

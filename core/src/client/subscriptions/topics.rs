@@ -123,6 +123,12 @@ impl Topics {
         self.get(id).map_or("", |topic| &topic.name)
     }
 
+    /// A keyed hash of a topic. Unlike its id, that is the same after the topic was removed.
+    #[inline]
+    pub(super) fn hash(&self, id: TopicId) -> u64 {
+        self.get(id).map_or(0, |topic| topic.hash)
+    }
+
     pub(super) fn readers(&self, id: TopicId) -> Option<&[SubscriptionId]> {
         Some(&self.get(id)?.audience.readers)
     }

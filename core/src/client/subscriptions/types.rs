@@ -201,6 +201,8 @@ pub(crate) struct Fact {
     /// A keyed hash of the content, which all copies share.
     pub(crate) id: u64,
     pub(crate) key: LaneKey,
+    /// As `Topics::hash`.
+    pub(crate) topic_hash: u64,
     pub(crate) offer: Offer,
     pub(crate) scope: Scope,
     /// The fact is dropped if it still waits for a lookup at this time.
@@ -212,11 +214,17 @@ pub(crate) struct Fact {
 }
 
 impl Fact {
-    pub(crate) fn new(delivery: Delivery, id: u64, topic: TopicId, replayed: bool) -> Self {
+    pub(crate) fn new(
+        delivery: Delivery,
+        id: u64,
+        (topic, topic_hash): (TopicId, u64),
+        replayed: bool,
+    ) -> Self {
         let publisher = delivery.publisher();
         Self {
             id,
             key: LaneKey { publisher, topic },
+            topic_hash,
             offer: Offer {
                 epoch: delivery.epoch().unwrap_or(0),
                 seq: delivery.seq(),
