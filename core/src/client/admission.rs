@@ -463,6 +463,25 @@ impl Admission {
         self.deferred.insert(now, fact, waiting, fate);
     }
 
+    /// Whether an earlier fact of the sequence of `fact` waits for a verdict. If so, its release
+    /// will close the discarded numbers up to `last`.
+    pub(super) fn postpone_closing(
+        &mut self,
+        reader: SubscriptionId,
+        fact: &Fact,
+        last: u64,
+    ) -> bool {
+        let publisher = fact.key.publisher;
+        let cached = self.policies.get(reader).and_then(|p| p.key(publisher));
+        let lookup = cached.and_then(|key| self.verdicts.lookup(&key));
+        let waits = [
+            Some(Wait::Hold((reader, publisher))),
+            lookup.map(Wait::Lookup),
+        ];
+        let postpone = |wait| self.deferred.postpone_closing((wait, reader), fact, last);
+        waits.into_iter().flatten().find_map(postpone).is_some()
+    }
+
     /// Frees the slots that `decide` reserved for a fact, and returns the readers that were to
     /// wait.
     pub(super) fn cancel(&mut self, waiting: Waiting) -> Vec<SubscriptionId> {

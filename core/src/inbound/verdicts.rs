@@ -428,6 +428,14 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
         self.slots.find(key).is_some()
     }
 
+    /// The publisher's pending lookup.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn lookup(&self, key: &K) -> Option<LookupId> {
+        let slot = self.slots.find(key)?;
+        let turn = self.slots[slot].entry.lookup?.turn;
+        Some(LookupId { slot, turn })
+    }
+
     /// The key of a pending lookup.
     pub fn key(&self, id: LookupId) -> Option<&K> {
         self.slots[self.slot_of(id)?].key.as_ref()

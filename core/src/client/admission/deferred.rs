@@ -8,6 +8,10 @@
 //! enters its lane, which orders its publisher's facts, only at its release. If the lane has
 //! skipped its number by then, it is delivered late.
 //!
+//! A lane that learnt of a later number meanwhile would take the waiting facts for a hole. If the
+//! client discards such a later fact, `postpone_closing` therefore notes its number with the last
+//! waiter before it, and the lane learns of it only when that waiter is released.
+//!
 //! The facts take at most `max_bytes`. The coordinator checks `has_room` first, and reports a fact
 //! without room as dropped with `BytesFull`. A fact that expires while it waits is released early,
 //! and reported with `HoldExpired`.
@@ -71,6 +75,8 @@ pub(crate) struct Waiter {
     pub(super) wait: Wait,
     pub(super) load: Load,
     pub(crate) readers: Vec<SubscriptionId>,
+    /// The greatest discarded number of the fact's sequence that its release must close.
+    pub(crate) closes_up_to: Option<u64>,
 }
 
 impl Waiter {
@@ -160,12 +166,31 @@ impl DeferredFacts {
                 wait,
                 load,
                 readers,
+                closes_up_to: None,
             };
             let queue = self.queues.entry(wait).or_default();
             self.timers
                 .advance(wait, &mut queue.timer, Some(waiter.deadline(now)));
             queue.waiters.push(waiter);
         }
+    }
+
+    /// Notes the number `last` with the latest waiter whose fact precedes `fact` in its sequence.
+    /// Returns `None` if the reader has no such waiter in this queue.
+    pub(super) fn postpone_closing(
+        &mut self,
+        (wait, reader): (Wait, SubscriptionId),
+        fact: &Fact,
+        last: u64,
+    ) -> Option<()> {
+        let precedes = |waiter: &&mut Waiter| {
+            let waiting = self.facts.get(waiter.id);
+            waiting.is_some_and(|it| it.fact.precedes(fact)) && waiter.readers.contains(&reader)
+        };
+        let waiters = &mut self.queues.get_mut(&wait)?.waiters;
+        let waiter = waiters.iter_mut().rfind(precedes)?;
+        waiter.closes_up_to = waiter.closes_up_to.max(Some(last));
+        Some(())
     }
 
     /// Returns the fact of a released waiter, and whether that waiter is the fact's last.

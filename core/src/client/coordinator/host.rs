@@ -16,7 +16,7 @@ use crate::client::groups::{Groups, LocalCause, Readiness};
 use crate::client::reports::Reports;
 use crate::client::signature_checks::SignatureChecks;
 use crate::client::subscriptions::types::{Host, KeyAccess, Opening};
-use crate::client::types::{Actions, LaneRef, StationOffset};
+use crate::client::types::{Actions, Fact, LaneRef, StationOffset};
 use crate::client::upstream::Upstream;
 use crate::client::views::Views;
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
@@ -140,6 +140,10 @@ impl Host for ClientHost<'_> {
     fn deferred(&self, id: SubscriptionId) -> Option<Range<u64>> {
         let deferred = &self.admission.deferred;
         (deferred.load_of(id).items > 0).then(|| deferred.serials())
+    }
+
+    fn postpone_closing(&mut self, id: SubscriptionId, fact: &Fact, last: u64) -> bool {
+        self.admission.postpone_closing(id, fact, last)
     }
 
     fn horizon(&self, id: SubscriptionId) -> Option<WallMs> {

@@ -5,7 +5,8 @@
 //! does not reach it as `Skipped`. This table remembers the numbers of the verified messages
 //! (*facts*) that were discarded while no such lane existed. The client does not create a lane for
 //! them, because anyone can create keys, and refused publishers would then use up
-//! `ClientLimits::lanes`.
+//! `ClientLimits::lanes`. The table also has the numbers that were discarded while an earlier fact
+//! of their sequence waited for a verdict on its publisher.
 //!
 //! When a later fact of the sequence does reach a lane, the subscriber takes the numbers from here
 //! and tells the lane not to wait for them. The table holds `DISCARDED_SPANS` ranges of numbers,
@@ -83,6 +84,12 @@ impl DiscardedNumbers {
         self.take(fact, false).into_iter().flatten()
     }
 
+    /// Like `take_before`, for the numbers of that sequence up to and including `last`.
+    pub(super) fn take_up_to(&mut self, fact: &Fact, last: u64) -> impl Iterator<Item = u64> {
+        let end = last + 1;
+        self.split(fact, end..end, false).into_iter().flatten()
+    }
+
     /// Keeps the numbers that precede `fact`, in case an earlier fact moves the lane's start back.
     pub(super) fn set_aside_before(&mut self, fact: &Fact) {
         for numbers in self.take(fact, false) {
@@ -95,13 +102,18 @@ impl DiscardedNumbers {
         self.take(fact, true).into_iter().flatten()
     }
 
-    /// Splits spans at `fact`. Takes the upper part of those set aside, or else the lower part.
     fn take(&mut self, fact: &Fact, set_aside: bool) -> Vec<Range<u64>> {
-        let (seq, mut taken) = (fact.offer.seq, Vec::new());
+        self.split(fact, fact.offer.seq..fact.offer.seq + 1, set_aside)
+    }
+
+    /// Cuts these numbers out of the spans of a fact's sequence. Takes the upper part of those set
+    /// aside, or else the lower part.
+    fn split(&mut self, fact: &Fact, cut: Range<u64>, set_aside: bool) -> Vec<Range<u64>> {
+        let mut taken = Vec::new();
         self.spans.retain_mut(|span| {
             if span.set_aside == set_aside && span.has_sequence_of(fact) {
                 let Range { start, end } = span.numbers;
-                let (lower, upper) = (start..end.min(seq), start.max(seq + 1)..end);
+                let (lower, upper) = (start..end.min(cut.start), start.max(cut.end)..end);
                 let (take, keep) = if set_aside {
                     (upper, lower)
                 } else {

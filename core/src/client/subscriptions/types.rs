@@ -62,6 +62,10 @@ pub(crate) trait Host {
     /// deferred later gets a number beyond it.
     fn deferred(&self, id: SubscriptionId) -> Option<Range<u64>>;
 
+    /// Whether an earlier fact of the sequence of `fact` waits for a verdict. If so, the owner
+    /// calls `close_discarded` for the numbers up to `last` when it has released that fact.
+    fn postpone_closing(&mut self, id: SubscriptionId, fact: &Fact, last: u64) -> bool;
+
     /// The time up to which the stations have been read. `None` while no station carries the
     /// subscription, or one of them may still bring earlier publications.
     fn horizon(&self, id: SubscriptionId) -> Option<WallMs>;
@@ -239,6 +243,13 @@ impl Fact {
             may_have_expired: false,
             delivery,
         }
+    }
+
+    /// Whether this fact has a lower number than `later`, in a sequence with an epoch.
+    pub(crate) fn precedes(&self, later: &Self) -> bool {
+        let Offer { epoch, seq, .. } = self.offer;
+        let is_numbered = epoch != 0 && !self.offer.anycast;
+        is_numbered && (self.key, epoch) == (later.key, later.offer.epoch) && seq < later.offer.seq
     }
 }
 

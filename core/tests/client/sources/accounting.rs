@@ -113,6 +113,66 @@ fn facts_that_overflow_the_hold_are_not_skipped_as_well() {
     }
 }
 
+/// A reader that has had number 1, and whose verdict on that publisher expires after a second.
+fn with_known_publisher() -> LookupNode {
+    let mut reader = LookupNode::with(1, |limits| limits.sources.held_per_key = 3);
+    send(&mut reader, 0, [1]);
+    resolve(&mut reader, 0, until(LATER + 1000));
+    assert_eq!(reader.words(), ["1"]);
+    reader
+}
+
+/// Sends a fact whose time to live, with the five minutes for clocks, ends at `millis`.
+fn send_expiring(reader: &mut LookupNode, seq: u64, millis: u64) {
+    let expiring = Fact {
+        published_at: at(LATER + millis - 301_000).wall,
+        ttl_ms: Some(1000),
+        ..fact(seq)
+    };
+    reader.node.fact(at(LATER + 1000), 0, expiring);
+}
+
+#[test]
+fn facts_that_wait_for_a_slow_lookup_are_not_skipped_when_later_ones_overflow() {
+    let mut reader = with_known_publisher();
+    send(&mut reader, 1000, 2..=3000);
+    assert_eq!(reader.later(LATER + 5000), ["dropped hold_full 2996"]);
+    resolve(&mut reader, 5000, admitted());
+    send(&mut reader, 5000, [3001]);
+    assert_eq!(reader.later(LATER + 9000), ["2", "3", "4", "3001"]);
+}
+
+#[test]
+fn a_fact_that_waits_for_a_slow_lookup_is_not_skipped_when_a_later_one_expires() {
+    for (expires_at, notice) in [
+        (500, "dropped out_of_date 1"),
+        (1500, "dropped hold_expired 1"),
+    ] {
+        let mut reader = with_known_publisher();
+        send(&mut reader, 1000, [2]);
+        send_expiring(&mut reader, 3, expires_at);
+        send(&mut reader, 1000, [4]);
+        reader.node.time(at(LATER + 1600));
+        assert_eq!(reader.later(LATER + 5000), [notice]);
+        resolve(&mut reader, 5000, admitted());
+        assert_eq!(reader.words(), ["2", "4"]);
+    }
+}
+
+#[test]
+fn a_hole_between_waiting_and_dropped_facts_is_skipped_after_the_lookup() {
+    let mut reader = with_known_publisher();
+    send(&mut reader, 1000, [2, 3]);
+    // The fact that the dropped one follows leaves the queue first.
+    send_expiring(&mut reader, 4, 1500);
+    send(&mut reader, 1000, [6]);
+    reader.node.time(at(LATER + 1600));
+    let dropped = ["dropped hold_full 1", "dropped hold_expired 1"];
+    assert_eq!(reader.later(LATER + 5000), dropped);
+    resolve(&mut reader, 5000, admitted());
+    assert_eq!(reader.later(LATER + 9000), ["2", "3", "skipped 5..5"]);
+}
+
 #[test]
 fn refused_facts_are_not_skipped_but_a_lost_one_between_them_is() {
     for (arrive, expected) in [
