@@ -71,6 +71,17 @@ impl<T, P: Part<State = Vec<T>> + ?Sized> Optional<P> {
     pub(crate) fn items(&self) -> &[T] {
         self.state().map_or(&[], Vec::as_slice)
     }
+
+    /// The first item that passes the test.
+    pub(crate) fn find_mut(&mut self, test: impl Fn(&T) -> bool) -> Option<&mut T> {
+        self.state_mut()?.iter_mut().find(|item| test(item))
+    }
+
+    /// Removes the first item that passes the test.
+    pub(crate) fn remove(&mut self, test: impl Fn(&T) -> bool) -> Option<T> {
+        let items = self.state_mut()?;
+        Some(items.remove(items.iter().position(test)?))
+    }
 }
 
 impl<P: ?Sized> Default for Optional<P> {

@@ -16,6 +16,12 @@ const MAX_DELAY: Duration = Duration::from_secs(30);
 /// The largest ratio between a delay and the previous one.
 const GROWTH: u64 = 3;
 
+/// The longest delay that can follow an outage of this length.
+#[cfg(feature = "alloc")]
+pub(crate) fn longest_after(outage: Duration) -> Duration {
+    outage.saturating_mul(GROWTH as u32).min(MAX_DELAY)
+}
+
 /// Backoff with decorrelated jitter. Each station has its own random generator.
 #[derive(Clone, Debug)]
 pub(crate) struct Backoff {

@@ -5,15 +5,12 @@
 
 use alloc::vec::Vec;
 
+use crate::link::backoff;
 use crate::{Duration, Instant, StationRef};
 
 /// The time that a caller needs to connect and subscribe, beyond `ROUND_TRIPS`.
 const CONNECTING: Duration = Duration::from_secs(1);
 const ROUND_TRIPS: u32 = 4;
-/// A caller's pause between two dials is at most this multiple of its outage so far, and at most
-/// `LONGEST_PAUSE`. `link/backoff.rs` draws those pauses.
-const PAUSE_GROWTH: u32 = 3;
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
 /// The history of the links to one station.
 #[derive(Clone, Copy, Debug, Default)]
@@ -51,10 +48,10 @@ impl Outages {
         };
         own.is_linked = true;
         if let Some(lost_at) = own.lost_at {
-            let pause = now.saturating_since(lost_at).saturating_mul(PAUSE_GROWTH);
+            let pause = backoff::longest_after(now.saturating_since(lost_at));
             let connecting = CONNECTING.saturating_add(round_trip.saturating_mul(ROUND_TRIPS));
             let back_at = now
-                .saturating_add(pause.min(max_pause).min(LONGEST_PAUSE))
+                .saturating_add(pause.min(max_pause))
                 .saturating_add(connecting);
             own.callers_back_at = own.callers_back_at.max(Some(back_at));
         }

@@ -60,21 +60,14 @@ impl Client {
 
     /// Returns the next change of a view. [`Ready::Presence`] announces that there are some.
     pub fn poll_presence(&mut self, id: PresenceId) -> Option<Change> {
-        let view = self
-            .presence
-            .state_mut()?
-            .iter_mut()
-            .find(|view| view.id == id)?;
-        view.poll_change()
+        self.presence.find_mut(|view| view.id == id)?.poll_change()
     }
 
     /// Ends a view and frees its members, unless it is already closed.
     pub fn close_presence(&mut self, now: Now, id: PresenceId) {
         self.advance_clock(now);
-        if let Some(views) = self.presence.state_mut()
-            && let Some(index) = views.iter().position(|view| view.id == id)
-        {
-            for (link, request) in views.remove(index).requests() {
+        if let Some(view) = self.presence.remove(|view| view.id == id) {
+            for (link, request) in view.requests() {
                 (self.links).send_frame(link, &Frame::Unsubscribe(request), &mut self.actions);
             }
         }
