@@ -162,8 +162,12 @@ pub struct Lane<T, S> {
     until: WallMs,
     /// The lane may have forgotten its past, so its next epoch begins with `Resynced`.
     resync: bool,
-    /// Whether the greatest epoch that a publisher has stated never makes way for another.
-    keeps_greatest: bool,
+    /// Whether the owner stores the epochs that a publisher has stated when they make way for
+    /// another. The greatest of them then never does.
+    keeps_stated: bool,
+    /// The stated epochs that have made way for a synthetic one, until the owner takes them.
+    #[cfg(feature = "alloc")]
+    displaced: alloc::vec::Vec<(u64, RestingEpoch)>,
     knowledge: Knowledge,
     stats: LaneStats,
     /// The next deadline. `refresh` computes it together with `front`.
@@ -199,7 +203,9 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             active_until: Instant::ORIGIN,
             until: WallMs::new(0),
             resync: config.forgotten,
-            keeps_greatest: false,
+            keeps_stated: false,
+            #[cfg(feature = "alloc")]
+            displaced: alloc::vec::Vec::new(),
             knowledge: Knowledge::default(),
             stats: LaneStats::default(),
             due: None,

@@ -1,7 +1,7 @@
 //! Order, gaps, restarts, numbers.
 
 use tidings::code::ObjectFault;
-use tidings::{Instant, Mode};
+use tidings::{ClientConfig, ClientLimits, Instant, Mode};
 
 use crate::common::{EPOCH, Fact, Node, at, id_of, open, signer};
 
@@ -90,6 +90,47 @@ fn a_restart_is_detected_at_once_in_every_mode() {
         }
         assert_eq!(node.words(), ["restarted", "1", "2"], "{mode:?}");
     }
+}
+
+/// A committing reader that has had two runs, and then three restarts without an epoch.
+fn after_restarts_without_an_epoch(recent_facts: usize) -> Node {
+    let mut limits = ClientLimits::default();
+    limits.recent_facts = recent_facts;
+    let config = ClientConfig::new(signer(1)).limits(limits);
+    let mut node = Node::with(config, 1, open().committing());
+    let runs = [(Some(EPOCH + 1), 1), (Some(EPOCH), 1)];
+    let restarts = [1, 20_001, 40_001].map(|seq| (None, seq));
+    for (second, (epoch, seq)) in (0..).zip(runs.into_iter().chain(restarts)) {
+        let fact = Fact::numbered(seq);
+        node.fact(at(second * 1000), 0, Fact { epoch, ..fact });
+    }
+    node.time(at(5000));
+    let words = node.words();
+    let facts = words.iter().filter(|word| *word != "restarted");
+    assert_eq!(Vec::from_iter(facts), ["1", "*1", "*1", "*20001", "*40001"]);
+    node
+}
+
+#[test]
+fn facts_without_an_epoch_leave_an_earlier_run_in_the_position() {
+    let mut node = after_restarts_without_an_epoch(4096);
+    let position = node.client.checkpoint(node.stream).unwrap();
+    let mut node = Node::new(1, open().committing().resume_from(&position).unwrap());
+    node.words();
+    (1..=2).for_each(|seq| node.seq(at(5000), 0, seq));
+    assert_eq!(node.words(), ["*2"]);
+}
+
+#[test]
+fn facts_without_an_epoch_do_not_hide_a_conflict_in_an_earlier_run() {
+    let mut node = after_restarts_without_an_epoch(1);
+    let other = Fact {
+        value: 99,
+        ..Fact::numbered(1)
+    };
+    node.fact(at(5000), 0, other);
+    node.time(at(20_000));
+    assert_eq!(node.words(), ["conflict 1..1 1"]);
 }
 
 #[test]

@@ -100,7 +100,7 @@ impl Settings {
         };
         let mut lane = ActiveLane::new(cx.shared.spare.take(), config);
         lane.machine.raise_capacity(self.burst);
-        lane.machine.keep_greatest();
+        lane.machine.keep_stated();
         cx.shared.crowding.active += 1;
         lane.wants_conflicts = self.wants_conflicts;
         lane
@@ -445,6 +445,10 @@ impl Lanes {
         let LaneState::Active(lane) = state else {
             return;
         };
+        while let Some(displaced) = lane.machine.take_displaced() {
+            let (owner, shared) = ((self.subscription, *key), &mut *cx.shared);
+            (shared.resting).insert(&mut shared.topics, owner, displaced, false);
+        }
         let before = mem::replace(&mut lane.charged, lane.bytes);
         self.bytes = self.bytes + lane.bytes - before;
         let ready = lane.ready();

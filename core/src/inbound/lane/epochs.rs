@@ -73,6 +73,8 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             None => Beginning::new(is_owed_from_one(epoch, date, since)),
         };
         let old = self.begin(index, epoch, beginning);
+        #[cfg(feature = "alloc")]
+        let old = self.set_aside_stated(old);
         if let Some(summary) = old.and_then(|(old, history)| Some((old.epoch, history.summary()?)))
             && let Some((forgotten_epoch, _)) = self.replaced.replace(summary)
         {
@@ -134,13 +136,13 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     /// The index for a new epoch: a free one, or that of the epoch seen least recently.
     ///
     /// An expired fact from a station's history never displaces the greatest epoch, because the
-    /// lane needs that one to see that older facts are late. With `keeps_greatest`, nothing
+    /// lane needs that one to see that older facts are late. With `keeps_stated`, nothing
     /// displaces it, unless it is synthetic.
     pub(super) fn next_index(&self) -> usize {
         if let Some(epoch) = self.greatest_epoch()
             && let Some(greatest) = self.index_of(epoch)
         {
-            let is_kept = self.keeps_greatest && greatest < 2 && !EpochGuess::made_up(epoch);
+            let is_kept = self.keeps_stated && greatest < 2 && !EpochGuess::made_up(epoch);
             if is_kept || self.knowledge.by_number {
                 return usize::from(greatest == 0);
             }

@@ -17,8 +17,8 @@ use alloc::vec::Vec;
 
 use super::epochs::Beginning;
 use super::{
-    EpochSummary, History, Lane, LatestFilter, Missing, Mode, NOTICES_PER_CALL, Order, OrderSlot,
-    Unreported,
+    EpochGuess, EpochSummary, History, Lane, LatestFilter, Missing, Mode, NOTICES_PER_CALL, Order,
+    OrderSlot, TrackedEpoch, Unreported,
 };
 use crate::base::time::{Now, WallMs};
 
@@ -111,11 +111,36 @@ pub(crate) enum Past<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Busy;
 
+/// An epoch that has just left its lane.
+type Replaced = (TrackedEpoch, History);
+
+/// Returns `None` if the epoch has decided no number.
+fn to_resting((tracked, history): Replaced) -> Option<(u64, RestingEpoch)> {
+    let resting = RestingEpoch::new(history.edge?, &history, tracked.until);
+    Some((tracked.epoch, resting))
+}
+
+impl<T, S> Lane<T, S> {
+    /// Keeps a stated epoch for an owner that stores those. Returns any other.
+    pub(super) fn set_aside_stated(&mut self, mut old: Option<Replaced>) -> Option<Replaced> {
+        let stated = old.take_if(|(old, _)| self.keeps_stated && !EpochGuess::made_up(old.epoch));
+        self.displaced.extend(stated.and_then(to_resting));
+        old
+    }
+}
+
 impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
-    /// Protects the greatest epoch from the facts without an epoch, which bypass
-    /// [`follow`](Self::follow). The facts of earlier epochs then stay late.
-    pub(crate) fn keep_greatest(&mut self) {
-        self.keeps_greatest = true;
+    /// Protects the stated epochs from the facts without an epoch, which bypass
+    /// [`follow`](Self::follow). The greatest one stays in the lane, so the facts of the others
+    /// stay late. After each change, the owner must call [`take_displaced`](Self::take_displaced).
+    pub(crate) fn keep_stated(&mut self) {
+        self.keeps_stated = true;
+    }
+
+    /// Returns a stated epoch that has made way for a fact without an epoch.
+    #[inline]
+    pub(crate) fn take_displaced(&mut self) -> Option<(u64, RestingEpoch)> {
+        self.displaced.pop()
     }
 
     /// Whether a fact of `epoch` needs [`follow`](Self::follow) first.
@@ -126,8 +151,7 @@ impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
             && self.index_of(epoch).is_none()
     }
 
-    /// Whether the lane may have replaced `epoch` on its own, which it does if the publisher also
-    /// sends without an epoch.
+    /// Whether the lane may have replaced `epoch` on its own, which it does with synthetic ones.
     #[inline]
     pub(super) fn may_have_replaced(&self, epoch: u64) -> bool {
         let replaced = self.replaced.as_ref();
@@ -159,10 +183,7 @@ impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
         };
         let old = self.begin(index, epoch, beginning);
         self.refresh();
-        Ok(old.and_then(|(old, history)| {
-            let resting = RestingEpoch::new(history.edge?, &history, old.until);
-            Some((old.epoch, resting))
-        }))
+        Ok(old.and_then(to_resting))
     }
 
     /// The index for another epoch. The greatest one stays, because it shows which facts are late.
