@@ -126,6 +126,9 @@ pub struct Books {
     objects: Lookup<Vec<u8>, PublicationHash>,
     /// Every publication accepted so far, by the exclusive reader that judges its copies.
     known: BTreeSet<(Option<usize>, PublicationHash)>,
+    /// The publications that a client may have read at an unknown time, each with the number of
+    /// readers when it arrived. A later reader that shares a subscription may get only a copy.
+    read_later: BTreeMap<PublicationHash, usize>,
     /// The publications that have arrived when a publisher may have filled its share of the table.
     crowded: BTreeSet<PublicationHash>,
     /// Each number, with the earliest expiry of its publications.
@@ -194,6 +197,10 @@ impl Books {
                     self.trust.arrives(&sent, now, at_once);
                     let readers = (at_once && self.at_once).then_some(self.readers.len());
                     self.expiry.arrives(&sent, now, readers);
+                    if !at_once {
+                        let readers = self.readers.len();
+                        self.read_later.entry(sent.hash).or_insert(readers);
+                    }
                 }
             }
             // A later `publish` of the same publication may be a copy.
@@ -338,7 +345,9 @@ impl Books {
         if self.known.len() > self.dedup_entries / 2 {
             self.crowded.insert(sent.hash);
         }
-        for (index, reader) in self.readers.iter_mut().enumerate() {
+        let earlier = self.read_later.get(&sent.hash).filter(|_| scope.is_none());
+        let owed = earlier.copied().unwrap_or(usize::MAX);
+        for (index, reader) in self.readers.iter_mut().enumerate().take(owed) {
             let is_moot = reader.is_moot(&sent, now.wall, &self.genuine);
             let is_owed = reader.wants(&sent) && !is_moot && !reader.has_passed(&sent);
             if reader.scope(index) == scope && is_owed {
