@@ -194,11 +194,18 @@ impl Lanes {
 
     /// Whether the lane has moved past this number.
     pub(super) fn covers(&self, resting: &Resting, key: &LaneKey, epoch: u64, seq: u64) -> bool {
-        let is_covered = self.live.find(key).is_some_and(|(_, state)| match state {
+        self.live_covers(key, epoch, seq) || self.resting_covers(resting, key, epoch, seq)
+    }
+
+    fn live_covers(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
+        self.live.find(key).is_some_and(|(_, state)| match state {
             LaneState::Compact(lane) => lane.covers(epoch, seq),
             LaneState::Active(lane) => lane.machine.covers(epoch, seq),
-        });
-        is_covered || (resting.get(self.owner(key), epoch)).is_some_and(|known| seq <= known.edge)
+        })
+    }
+
+    fn resting_covers(&self, resting: &Resting, key: &LaneKey, epoch: u64, seq: u64) -> bool {
+        (resting.get(self.owner(key), epoch)).is_some_and(|known| seq <= known.edge)
     }
 
     /// Whether the lane has delivered this number or reported it as missing.
@@ -224,10 +231,12 @@ impl Lanes {
     /// Whether a `latest_only` lane has had this fact in an epoch that it no longer tracks.
     #[inline]
     pub(super) fn has_passed_epoch(&self, resting: &Resting, fact: &Fact) -> bool {
-        let known = || resting.get(self.owner(&fact.key), fact.offer.epoch);
+        let Offer { epoch, seq, .. } = fact.offer;
+        // An epoch that has taken over again keeps its outdated entry in `resting`.
         self.is_latest_only()
             && !fact.offer.anycast
-            && known().is_some_and(|known| fact.offer.seq <= known.edge)
+            && self.resting_covers(resting, &fact.key, epoch, seq)
+            && !self.live_covers(&fact.key, epoch, seq)
     }
 
     /// How far each sequence has advanced, including those that carry over from an earlier run.
