@@ -174,6 +174,14 @@ fn a_hole_between_waiting_and_dropped_facts_is_skipped_after_the_lookup() {
 }
 
 #[test]
+fn refused_facts_are_not_skipped_because_a_later_one_was_dropped() {
+    let mut reader = with_known_publisher();
+    send(&mut reader, 1000, 2..=5);
+    resolve(&mut reader, 1000, refused());
+    assert_eq!(reader.later(LATER + 9000), ["dropped hold_full 1"]);
+}
+
+#[test]
 fn refused_facts_are_not_skipped_but_a_lost_one_between_them_is() {
     for (arrive, expected) in [
         (&[1, 2, 3][..], &["4"][..]),
