@@ -37,6 +37,8 @@ pub(super) fn check(checker: &Checker) -> Vec<Violation> {
 struct Progress {
     /// The number of the last fact that was not late.
     last: Option<u64>,
+    /// What `last` was in an earlier run whose facts may repeat, or 0.
+    inherited: u64,
     /// The greatest number of any fact or notice.
     passed: u64,
     /// The ranges above `last` that a notice or a late fact accounts for.
@@ -156,7 +158,7 @@ impl<'a> Walk<'a> {
         self.arrived = self.arrived.iter().copied().filter(is_kept).collect();
         for ((publisher, topic, ..), progress) in self.sequences.iter_mut() {
             if may_repeat(*publisher, topic) {
-                progress.last = None;
+                progress.inherited = progress.last.take().unwrap_or(progress.inherited);
             }
         }
     }
@@ -338,7 +340,12 @@ impl<'a> Walk<'a> {
 
     /// Rules 3 and 4 for a fact that is not late.
     fn check_next(&mut self, at: Moment, fact: &Fact) {
-        let &mut Progress { last, skipped, .. } = self.progress(&fact.of);
+        let &mut Progress {
+            last,
+            inherited,
+            skipped,
+            ..
+        } = self.progress(&fact.of);
         let passed = last.unwrap_or(0).max(skipped);
         if fact.seq <= passed {
             let text = format!(" after number {passed}, and it is not marked late");
@@ -352,7 +359,7 @@ impl<'a> Walk<'a> {
                 " after a greater epoch, and it is not marked late",
             );
         }
-        let last = last.or_else(|| self.expects_from_one(fact).then_some(0));
+        let last = last.or_else(|| self.expects_from_one(fact).then_some(inherited));
         if let Some(last) = last.filter(|_| !self.request.sparse.contains(&fact.of.publisher)) {
             self.check_hole(at, fact, last + 1);
         }

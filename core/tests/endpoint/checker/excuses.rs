@@ -577,3 +577,28 @@ fn a_fact_that_holds_the_position_back_lets_only_its_own_topic_repeat() {
         assert_eq!((rules(0), rules(1)), (vec![], vec![2]));
     }
 }
+
+#[test]
+fn a_run_that_an_earlier_reader_has_joined_is_owed_only_from_its_last_fact() {
+    let has_hole = |next: u64| {
+        let mut record = Record::new(1, true, subscription());
+        let [mut fact] = record.publish(PUMP);
+        // With this epoch, a later fact makes the run seem to begin after the restart.
+        fact.of.epoch += 600_000_000;
+        let mut publish = |record: &mut Record, seq| {
+            (fact.seq, fact.date) = (seq, record.date);
+            record.checker.publish(record.date, fact.clone(), false);
+            fact.clone()
+        };
+        let [joined, withheld] = [2, 9].map(|seq| publish(&mut record, seq));
+        record.get(&[&joined]);
+        record.drop_fact(&withheld, DropReason::Unanswered);
+        let position = record.commit();
+        record.restart(&position);
+        record.wait(600);
+        let next = publish(&mut record, next);
+        record.get(&[&next]);
+        record.rules().contains(&4)
+    };
+    assert_eq!((has_hole(3), has_hole(4)), (false, true));
+}
