@@ -167,8 +167,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Order<
     }
 
     fn offer_below_edge(&mut self, seq: u64, copy_possible: bool, item: T) -> OfferResult<T> {
-        let earlier_run = Some(seq) <= self.history.delivered_before;
-        if (copy_possible || earlier_run) && !self.history.is_missing(seq) {
+        if (copy_possible || self.history.takes_for_copy(seq)) && !self.history.is_missing(seq) {
             return OfferResult::Duplicate(item);
         }
         if self.history.is_delivered(seq) {

@@ -110,6 +110,11 @@ impl History {
         self.covers(seq) && seq >= self.floor() && !self.is_missing(seq)
     }
 
+    /// Whether a repeat of `seq` is a copy. A discarded history may never have had that number.
+    pub(super) fn takes_for_copy(&self, seq: u64) -> bool {
+        Some(seq) <= self.delivered_before && !(self.lost && seq < self.floor())
+    }
+
     /// Whether `seq` is decided, and this run is not known to have delivered it.
     pub(crate) fn may_be_open(&self, seq: u64) -> bool {
         self.covers(seq) && (Some(seq) <= self.delivered_before || !self.is_delivered(seq))
