@@ -30,6 +30,8 @@ pub struct Reader {
     pub expected: Vec<(Sent, u64)>,
     pub seen: BTreeSet<PublicationHash>,
     pub skipped: Vec<Range>,
+    /// What the earlier runs have skipped.
+    skipped_earlier: Vec<Range>,
     /// The publications that have arrived after their `Skipped`, and are still owed.
     pub overdue: BTreeSet<PublicationHash>,
     /// The numbers that the position of an earlier run may cover. `None` in the first run.
@@ -64,6 +66,7 @@ impl Reader {
             expected: Vec::new(),
             seen: BTreeSet::new(),
             skipped: Vec::new(),
+            skipped_earlier: Vec::new(),
             overdue: BTreeSet::new(),
             passed: None,
             resynced: Vec::new(),
@@ -90,6 +93,7 @@ impl Reader {
             // The stations have chosen the time in the position.
             floor: self.floor.map(|_| WallMs::new(0)),
             passed: Some(passed),
+            skipped_earlier: [&self.skipped_earlier[..], &self.skipped].concat(),
             ..Self::new(self.filter, self.from, self.mode)
         }
     }
@@ -123,21 +127,23 @@ impl Reader {
             && self.from.is_none_or(|from| from == sent.publisher)
     }
 
-    /// Whether a `latest_only` reader may discard a publication without counting it. Either its
-    /// time to live is over, or it counts as a copy, because the reader has passed its number and
-    /// has then moved to another epoch.
+    /// Whether the reader may discard a publication without counting it. That holds if its time to
+    /// live is over, and an earlier run has reported its number.
+    ///
+    /// A `latest_only` reader needs no such report. It may also take a publication for a copy, if it
+    /// has passed the number and has then moved to another epoch.
     pub fn is_moot(
         &self,
         sent: &Sent,
         wall: WallMs,
         genuine: &BTreeMap<PublicationHash, Sent>,
     ) -> bool {
+        let is_expired = sent.ttl_ms.is_some() && wall > sent.until;
         if self.mode != Mode::LatestOnly {
-            return false;
+            return is_expired && covers(&self.skipped_earlier, sent);
         }
         let sequence = |of: &Sent| (of.publisher, of.topic, of.epoch);
         let mut seen = self.seen.iter().map(|hash| &genuine[hash]);
-        let is_expired = sent.ttl_ms.is_some() && wall > sent.until;
         is_expired
             || self.epochs.get(&(sent.publisher, sent.topic)) != Some(&sent.epoch)
                 && seen.any(|it| sequence(it) == sequence(sent) && it.seq >= sent.seq)
