@@ -37,8 +37,6 @@ pub(super) fn check(checker: &Checker) -> Vec<Violation> {
 struct Progress {
     /// The number of the last fact that was not late.
     last: Option<u64>,
-    /// What `last` was in an earlier run whose facts may repeat, or 0.
-    inherited: u64,
     /// The greatest number of any fact or notice.
     passed: u64,
     /// The ranges above `last` that a notice or a late fact accounts for.
@@ -158,7 +156,7 @@ impl<'a> Walk<'a> {
         self.arrived = self.arrived.iter().copied().filter(is_kept).collect();
         for ((publisher, topic, ..), progress) in self.sequences.iter_mut() {
             if may_repeat(*publisher, topic) {
-                progress.inherited = progress.last.take().unwrap_or(progress.inherited);
+                progress.last = None;
             }
         }
     }
@@ -340,12 +338,7 @@ impl<'a> Walk<'a> {
 
     /// Rules 3 and 4 for a fact that is not late.
     fn check_next(&mut self, at: Moment, fact: &Fact) {
-        let &mut Progress {
-            last,
-            inherited,
-            skipped,
-            ..
-        } = self.progress(&fact.of);
+        let &mut Progress { last, skipped, .. } = self.progress(&fact.of);
         let passed = last.unwrap_or(0).max(skipped);
         if fact.seq <= passed {
             let text = format!(" after number {passed}, and it is not marked late");
@@ -359,7 +352,7 @@ impl<'a> Walk<'a> {
                 " after a greater epoch, and it is not marked late",
             );
         }
-        let last = last.or_else(|| self.expects_from_one(fact).then_some(inherited));
+        let last = last.or_else(|| self.expects_from_one(at, fact).then_some(0));
         if let Some(last) = last.filter(|_| !self.request.sparse.contains(&fact.of.publisher)) {
             self.check_hole(at, fact, last + 1);
         }
@@ -376,8 +369,12 @@ impl<'a> Walk<'a> {
     }
 
     /// "The start of a run": the run began more than five minutes after the subscription's start.
-    fn expects_from_one(&mut self, fact: &Fact) -> bool {
-        let began = fact.date.min(WallMs::new(fact.of.epoch / 1000));
+    /// The first fact that has arrived may have been dropped, or have reached an earlier reader.
+    fn expects_from_one(&mut self, at: Moment, fact: &Fact) -> bool {
+        let facts = self.checker.facts.numbered(&fact.of, 1, u64::MAX);
+        let is_earlier = |known: &&&Known| known.published.is_some_and(|it| it.precedes(at));
+        let dates = facts.iter().filter(is_earlier).map(|known| known.fact.date);
+        let began = dates.fold(fact.date.min(WallMs::new(fact.of.epoch / 1000)), Ord::min);
         let start = self.reader.accepted.filter(|_| !self.is_inherited);
         start.is_some_and(|start| {
             start.clock.saturating_add(SKEW_MS) < began && !self.began_before(fact, start)

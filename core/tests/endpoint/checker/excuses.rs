@@ -579,26 +579,20 @@ fn a_fact_that_holds_the_position_back_lets_only_its_own_topic_repeat() {
 }
 
 #[test]
-fn a_run_that_an_earlier_reader_has_joined_is_owed_only_from_its_last_fact() {
-    let has_hole = |next: u64| {
-        let mut record = Record::new(1, true, subscription());
+fn a_run_is_owed_from_number_one_only_if_no_fact_shows_that_it_began_earlier() {
+    let has_hole = |has_earlier_fact: bool| {
+        let mut record = Record::kept();
         let [mut fact] = record.publish(PUMP);
-        // With this epoch, a later fact makes the run seem to begin after the restart.
+        // An epoch that is ahead of the clock hides when the run has begun.
         fact.of.epoch += 600_000_000;
-        let mut publish = |record: &mut Record, seq| {
-            (fact.seq, fact.date) = (seq, record.date);
+        if has_earlier_fact {
             record.checker.publish(record.date, fact.clone(), false);
-            fact.clone()
-        };
-        let [joined, withheld] = [2, 9].map(|seq| publish(&mut record, seq));
-        record.get(&[&joined]);
-        record.drop_fact(&withheld, DropReason::Unanswered);
-        let position = record.commit();
-        record.restart(&position);
+        }
         record.wait(600);
-        let next = publish(&mut record, next);
-        record.get(&[&next]);
+        (fact.seq, fact.date) = (2, record.date);
+        record.checker.publish(record.date, fact.clone(), false);
+        record.get(&[&fact]);
         record.rules().contains(&4)
     };
-    assert_eq!((has_hole(3), has_hole(4)), (false, true));
+    assert_eq!((has_hole(true), has_hole(false)), (false, true));
 }
