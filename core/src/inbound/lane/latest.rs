@@ -228,6 +228,12 @@ impl LatestFilter {
         self.positions().contains(&Some((epoch, seq)))
     }
 
+    /// Whether other epochs may have pushed this one out.
+    fn may_have_forgotten(&self, epoch: u64) -> bool {
+        let mut known = self.positions().into_iter().flatten();
+        self.previous.is_some() && known.all(|at| at.0 != epoch)
+    }
+
     /// Whether an earlier run has delivered the last fact of this epoch.
     pub(super) fn is_imported(&self, epoch: u64) -> bool {
         let mut known = self.positions().into_iter().zip(self.imported);
@@ -257,7 +263,14 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         let until = self.dated_until(offer);
         let is_later = until.is_some_and(|until| until > self.until);
         let (now, number) = (self.clock, (epoch, offer.seq));
-        let decision = (self.latest).judge_ranked(now, number, offer.replayed, greater, is_later);
+        // A client's duplicate table knows which numbers of a stated epoch it has evicted, and the
+        // lane had passed those. That table has never seen an expired fact.
+        let is_exact = self.keeps_stated && offer.epoch != 0 && !self.knowledge.by_number;
+        let was_evicted = is_exact && offer.copy_possible;
+        let decision = match was_evicted && self.latest.may_have_forgotten(epoch) {
+            true => self.latest.not_newer(false),
+            false => (self.latest).judge_ranked(now, number, offer.replayed, greater, is_later),
+        };
         let result = match decision {
             LatestDecision::Newer { restarted } => {
                 self.guess.commit(epoch);
