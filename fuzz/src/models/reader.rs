@@ -130,8 +130,8 @@ impl Reader {
     /// Whether the reader may discard a publication without counting it. That holds if its time to
     /// live is over, and an earlier run has reported its number.
     ///
-    /// A `latest_only` reader needs no such report. It may also take a publication for a copy, if it
-    /// has passed the number and has then moved to another epoch.
+    /// A `latest_only` reader needs no such report. It may also take a publication for a copy, if
+    /// it has passed the number and has then moved to another epoch.
     pub fn is_moot(
         &self,
         sent: &Sent,
