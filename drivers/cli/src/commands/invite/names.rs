@@ -31,7 +31,8 @@ const MAX_BYTES: u64 = 256 << 20;
 /// Ten times as many members as a station holds by default.
 const MAX_LINES: usize = 1_000_000;
 /// The most lines above a header.
-const MAX_TITLE_LINES: usize = 5;
+const MAX_TITLE_LINES: usize = 20;
+const HEADER_STEP: &str = ". in a table, call the column of names Name, and that of ids ID";
 /// What [`decode`] leaves of a file in another encoding.
 const UNDECODED: [char; 2] = ['\0', char::REPLACEMENT_CHARACTER];
 /// Whether two names that differ only in case would usually share a folder on this system.
@@ -52,8 +53,6 @@ struct Table {
     members: Vec<Line>,
     /// The number of the line with the columns' titles.
     header: Option<usize>,
-    /// The number of the column with the names, if no title has identified it.
-    guessed_column: Option<usize>,
     /// The numbers of the lines above the header.
     titles: Vec<usize>,
     /// The numbers of the comments, and of the rows whose name is missing or an error such as
@@ -109,11 +108,6 @@ pub(super) fn read(file: &Path) -> Result<Vec<Line>, Failure> {
     if let Some(number) = table.header {
         log(format_args!("skipped line {number} as the header"));
     }
-    if let Some(column) = table.guessed_column {
-        log(format_args!(
-            "warning: took the names from column {column}, because no column is called Name"
-        ));
-    }
     if !table.nameless.is_empty() {
         log(format_args!(
             "skipped lines that begin with # or have no name: {}",
@@ -161,21 +155,18 @@ fn decode(bytes: &[u8]) -> String {
 fn parse_table(text: &str) -> Result<Table, Mistake> {
     let (mut table, mut names, mut ids) = (Table::default(), BTreeMap::new(), BTreeMap::new());
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    table.header = find_header(&text);
-    let header = table.header.unwrap_or(0);
-    let mut rows = None;
-    if let Some(from_header) = table.header.and_then(|at| text.splitn(at, '\n').last()) {
-        rows = columns::select(from_header.trim_start_matches('\u{feff}'), header)?;
+    let found = find_header(&text)?;
+    table.header = found.map(|(number, _)| number);
+    let (header, separator) = found.unwrap_or_default();
+    let mut rows = Vec::new();
+    if let (Some(separator), Some(rest)) = (separator, text.splitn(header, '\n').last()) {
+        rows = columns::select(rest.trim_start_matches('\u{feff}'), separator, header)?;
     }
     let plain = text.split('\n').zip(1..);
-    let plain = plain.take_while(|(_, number)| rows.is_none() || *number < header);
-    table.guessed_column = rows.as_ref().and_then(|rows| rows.guessed_column);
-    let selected = rows
-        .iter()
-        .flat_map(|rows| &rows.lines)
-        .map(|(line, number)| (&**line, *number));
+    let plain = plain.take_while(|(_, number)| separator.is_none() || *number < header);
+    let selected = rows.iter().map(|(line, number)| (&**line, *number));
     for (line, number) in plain.chain(selected) {
-        let mut cells = cells(line);
+        let cells = cells(line);
         match cells.first() {
             None | Some(&"sep=") => continue,
             _ if number == header => continue,
@@ -187,14 +178,18 @@ fn parse_table(text: &str) -> Result<Table, Mistake> {
                 table.titles.push(number);
                 continue;
             }
-            // A header without separators may have the ids first too.
-            Some(first) if header > 0 && cells.len() == 2 && parse::node(first).is_ok() => {
-                cells.reverse();
+            _ if columns::is_plain_header(&cells) => {
+                let why = "it looks like a header, but is not above all members. remove it, or invite that name by itself";
+                return Err((number, why.into()));
             }
             _ => {}
         }
-        let (name, id) = parse_cells(&cells)
-            .map_err(|why| (number, explain_name(line).map_or(why, str::to_owned)))?;
+        let (name, id) = parse_cells(&cells).map_err(|why| {
+            let why = explain_name(line).map_or(why, str::to_owned);
+            let may_be_header = header == 0 && table.members.len() <= 1 && cells.len() > 1;
+            let step = if may_be_header { HEADER_STEP } else { "" };
+            (number, why + step)
+        })?;
         let composed = String::from_iter(name.nfc());
         let folder = if IGNORES_CASE {
             composed.to_lowercase()
@@ -228,32 +223,28 @@ fn cells(line: &str) -> Vec<&str> {
     unquoted.filter(|cell| !cell.is_empty()).collect()
 }
 
-/// Returns the number of the header's line, if one of the first lines is a header.
+/// Returns the number of the header's line, if one of the first lines is a header, and its
+/// separator if it has one.
 ///
-/// The lines above it are skipped as a title, so only one of them may look like a member.
-fn find_header(text: &str) -> Option<usize> {
+/// The lines above it are skipped as a title, so it is an error if they are clearly members.
+fn find_header(text: &str) -> Result<Option<(usize, Option<char>)>, Mistake> {
     let lines = text.split('\n').zip(1..);
     let lines = lines.map(|(line, number)| (line, cells(line), number));
     let is_content = |first: &&str| !first.starts_with('#') && *first != "sep=";
     let lines = lines.filter(|(_, cells, _)| cells.first().is_some_and(is_content));
-    let (mut header, mut doubtful) = (None, 0);
-    for (index, (line, cells, number)) in lines.take(MAX_TITLE_LINES + 1).enumerate() {
-        if doubtful > 1 || cells.iter().any(|cell| parse::node(cell).is_ok()) {
-            break;
+    let mut members = Vec::new();
+    for (line, cells, number) in lines.take(MAX_TITLE_LINES + 1) {
+        let separator = columns::separator_of_header(line.trim_start_matches('\u{feff}'));
+        if separator.is_none() && !columns::is_plain_header(&cells) {
+            members.extend(parse_cells(&cells).map(|(_, id)| id));
+        } else if members.iter().any(Option::is_some) || separator.is_none() && members.len() > 1 {
+            let why = "it looks like a header, but has members above it. move it to the top, or begin each title with #";
+            return Err((number, why.into()));
+        } else {
+            return Ok(Some((number, separator)));
         }
-        let has = |title: &str| cells.iter().any(|cell| cell.eq_ignore_ascii_case(title));
-        let is_member = parse_cells(&cells).is_ok();
-        let may_be_header = index == 0 || !is_member;
-        let is_header = has("name")
-            || has("names")
-            || columns::is_label_title(line)
-            || may_be_header && (has("id") || columns::has_name_title(line));
-        if is_header {
-            header = Some(number);
-        }
-        doubtful += usize::from(is_header || is_member);
     }
-    header
+    Ok(None)
 }
 
 fn parse_cells(cells: &[&str]) -> Result<(String, Option<NodeId>), String> {
@@ -306,7 +297,7 @@ mod tests {
     fn every_form_of_a_spreadsheet_gives_the_same_members() {
         for text in [
             "ann\nzoë %",
-            "\u{feff}Name,Node ID\r\nann,\r\n,\r\nzoë,%\r\n",
+            "\u{feff}Name,ID\r\nann,\r\n,\r\nzoë,%\r\n",
             "sep=;\n\"ann\";\"\"\n\n\"zoë\";\"%\"\n",
             "# devices\rann\t\rann\r zoë\tnode:%\rzoe\u{308}\t%\r",
         ] {
@@ -330,20 +321,17 @@ mod tests {
     #[test]
     fn columns_are_found_by_their_headers() {
         for text in [
-            "Device\nann\nzoë %",
-            "Hostname,\nann,\nzoë,%",
             "Sensors\nName\nann\nzoë %",
-            "Our devices of 2027,,\n,,\nRoom,Node ID,Name\n\"Hall, \"\"north\"\"\n2\",,ann\n,%,zoë",
-            "Asset ID;device_name;Owner name;Key\n7;ann;Bo Li;\n8;zoë;;%\n",
-            "ID Name\nann\n% zoë",
+            "Our devices of 2027,,\n,,\nRoom,ID,Name\n\"Hall, \"\"north\"\"\n2\",,ann\n,%,zoë",
+            "Asset ID;NAME;Owner name;pubkey\n7;ann;Bo Li;\n8;zoë;;%\n",
+            "Name ID\nann\nzoë %",
             "Serial\nann\nzoë %",
             "Fleet\nSerial\nann\nzoë %",
-            "serial_no\nann\nzoë %",
-            "S/N\nann\nzoë %",
-            "Sensor\nann\nzoë %",
-            "Room,Serial number,Pubkey\nHall,ann,\nAttic,zoë,%",
-            "Node,Asset tag\n,ann\n%,zoë",
-            "Name,Firmware SHA-256,Public key\nann,%,\nzoë,%,%",
+            "Room,Serial,Pubkey\nHall,ann,\nAttic,zoë,%",
+            "Serial,Name,ID,Pubkey\nS1,ann,7,\nS2,zoë,8,%",
+            "Name,\"Place; room\",ID\nann,a;b,\nzoë,,%",
+            "Place, room;Name;ID\na,b;ann;\n;zoë;%",
+            "Name,Firmware SHA-256,Pubkey\nann,%,\nzoë,%,%",
             "Name\tRoom\tID\nann\tHall\t\n#N/A\t\t\n\tAttic\t\nzoë\t\t%",
         ] {
             let members = parse_table(&with_id(text)).unwrap().members;
@@ -362,7 +350,7 @@ mod tests {
         for text in [
             "sensor\nann\nbob",
             "Mac\nAnn\nSN-1",
-            "ann\nbob\nname",
+            "host\nann\nbob",
             "host-1\ndevice\nhost",
             "ann\nid\nbob",
         ] {
@@ -380,11 +368,16 @@ mod tests {
             ("ann\n\n%,bob", "begins with an id"),
             ("ann\n\nbob,%,hall", "two columns"),
             ("Name,ID\nann\nbob,1.23E+63", "no id of 64"),
-            ("Name,ID\nann\nName,ID\nbob", "no id of 64"),
+            ("Name,ID\nann\nName,ID\nbob", "looks like a header"),
             ("Name,Note\nann\nbob,\"open\ncy,\ndi,", "not closed"),
-            ("\n\nFirst name,Last name\nAnn,Li", "two columns may"),
-            ("\n\nName,Room,Code\nann,Hall,%", "column 3 may hold"),
-            ("\n\nName,Old key,New key\nann,%,%", "two columns may"),
+            ("\n\nStandort;Gerät;ID\nHalle;p1;", "of names Name"),
+            ("Fleet\n\nFirst name,Last name\nAnn,Li", "of names Name"),
+            ("\n\nName,name\nAnn,Li", "two columns may"),
+            ("\n\nName,Room,Node ID\nann,Hall,%", "column 3 may hold"),
+            ("\n\nName,ID,Pubkey\nann,%,%", "two columns may"),
+            ("Name,Room\nAnn,Hall\nTotal,1", "as a total does"),
+            ("ann\nbob\nname\ncy", "has members above it"),
+            ("ann %\n\nName,ID\nbob,", "has members above it"),
             ("ann\n\nann %", "line 1 gives this name"),
             ("ann %\n\nbob %", "line 1 has the same id"),
         ] {

@@ -40,7 +40,7 @@ fn the_total_below_a_table_becomes_no_member() {
     let table = format!("Name,Room,ID\r\nann,Hall,{ann}\r\nbob,Attic,{bob}\r\n");
     invite(&site, format!("{table}Total,2,\r\n"))
         .exits(2)
-        .logged("line 4 of names.csv, so nobody was invited: it looks like a total");
+        .logged("line 4 of names.csv, so nobody was invited: it counts the rows above it");
     assert!(!site.folder.join("Total").exists());
     let run = invite(&site, format!("{table}cy,Hall,\r\n")).exits(0);
     let out = run.logged("line 4 is the only one without an id").out();
@@ -140,10 +140,23 @@ fn a_space_in_a_name_is_not_taken_for_a_column() {
 }
 
 #[test]
-fn a_guessed_column_of_names_is_named() {
+fn a_list_gives_the_right_members_or_invites_nobody() {
     let (site, _up) = realm(&[]);
-    let guessed = invite(&site, "Room,ID\nhall,\n").exits(0);
-    guessed.logged("took the names from column 1");
-    let titled = invite(&site, "Room,Serial\nhall,ann\n").exits(0).err();
-    assert!(!titled.contains("took the names"), "{titled}");
+    for (list, why) in [
+        (
+            "Standort;Gerät;ID\nhalle;p1;",
+            "call the column of names Name",
+        ),
+        ("Name,Count\np1,1\np2,2\nTotal,3", "it may be a total"),
+        ("Pumps\np1\np2", "it may be a title"),
+    ] {
+        invite(&site, list).exits(2).logged(why);
+    }
+    invite(&site, "host\nguest").exits(0);
+    invite(&site, "Name,\"Place; room\"\nann,hall; 2").exits(0);
+    let listed = site.start("invite team --list").exits(0).out();
+    let names = listed.lines().filter_map(|line| line.split(' ').next());
+    let mut names = Vec::from_iter(names);
+    names.sort_unstable();
+    assert_eq!(names, ["ann", "guest", "host"]);
 }

@@ -1,57 +1,50 @@
 //! Finds the rows in the file of `tidings invite --names` that are probably no members, such as the
-//! total below a spreadsheet's table.
+//! title above a list or the total below it.
 //!
 //! A member without an id gets a new key, so a stray row would leave a folder that can join the
-//! realm. A list may mix both kinds of member, so only a row that looks odd twice is an error.
+//! realm. A row with an id is always a member.
+
+use unicode_normalization::char::is_combining_mark;
 
 use super::{Line, Mistake};
 
-/// What spreadsheets call a summary, in several languages.
-const TOTAL_WORDS: [&str; 15] = [
-    "count",
-    "gesamt",
-    "razem",
-    "subtotal",
-    "sum",
-    "suma",
-    "summa",
-    "summe",
-    "totaal",
-    "total",
-    "totale",
-    "totals",
-    "totalt",
-    "итого",
-    "合计",
-];
-
-/// Returns a warning if one row differs from all others.
+/// Returns a warning if only one member lacks an id.
 ///
 /// # Errors
-/// A row looks like a total, and only such rows lack an id.
+/// The first or the last row has a capitalised word and no id, and so differs from the others.
 pub(super) fn check(members: &[Line]) -> Result<Option<String>, Mistake> {
-    let without_id = Vec::from_iter(members.iter().filter(|member| member.id.is_none()));
-    let with_id = members.len() - without_id.len();
-    let is_word = |row: &Line| TOTAL_WORDS.contains(&&*row.name.to_lowercase());
-    // A spreadsheet may show only the count, unless the members are numbered too.
-    let is_numbered = |row: &Line| row.id.is_some() && row.name.parse::<u64>().is_ok();
-    let count = (!members.iter().any(is_numbered)).then(|| with_id.to_string());
-    let is_total = |row: &Line| is_word(row) || count.as_ref() == Some(&row.name);
-    let (row, oddity) = match (&without_id[..], members.last()) {
-        ([first, ..], _) if with_id > 0 && without_id.iter().all(|row| is_total(row)) => {
-            let why = "it looks like a total, and lacks the id that the members have. remove it, or invite that name by itself";
-            return Err((first.number, why.into()));
-        }
-        ([only], _) if with_id > 1 => (*only, "is the only one without an id"),
-        ([_, _, ..], Some(last)) if last.id.is_none() && is_word(last) => {
-            (last, "looks like a total")
-        }
-        _ => return Ok(None),
+    if let Some((row, role)) = find_odd_end(members) {
+        let why = format!(
+            "it may be a {role}, because its capitalised name differs from the other rows. remove it, or invite that name by itself"
+        );
+        return Err((row.number, why));
+    }
+    let mut without_id = members.iter().filter(|member| member.id.is_none());
+    Ok(match (without_id.next(), without_id.next()) {
+        (Some(only), None) if members.len() > 2 => Some(format!(
+            "warning: line {} is the only one without an id. if {} is no member, revoke it",
+            only.number, only.name
+        )),
+        _ => None,
+    })
+}
+
+/// A list may have both a title and a total, so neither vouches for the other.
+fn find_odd_end(members: &[Line]) -> Option<(&Line, &'static str)> {
+    let is_word = |row: &Line| row.id.is_none() && is_capitalised_word(&row.name);
+    let [first, inner @ .., last] = members else {
+        return None;
     };
-    Ok(Some(format!(
-        "warning: line {} {oddity}. if {} is no member, revoke it",
-        row.number, row.name
-    )))
+    if members.iter().all(is_word) || inner.iter().any(is_word) {
+        return None;
+    }
+    let mut ends = [(first, "title"), (last, "total")].into_iter();
+    ends.find(|(row, _)| is_word(row))
+}
+
+fn is_capitalised_word(name: &str) -> bool {
+    let is_letter = |c: char| c.is_alphabetic() || is_combining_mark(c);
+    name.starts_with(char::is_uppercase) && name.chars().all(is_letter)
 }
 
 #[cfg(test)]
@@ -71,25 +64,22 @@ mod tests {
     }
 
     #[test]
-    fn a_total_among_members_with_ids_is_an_error_at_any_place() {
+    fn a_lone_capitalised_word_at_either_end_is_an_error() {
         for (words, line) in [
             ("ann+ Total", 2),
-            ("ann+ bob+ 2", 3),
+            ("Ann+ Bob+ Total", 3),
+            ("ann bob Yhteensä", 3),
             ("SUMME ann+ bob+", 1),
-            ("ann+ Subtotal bob+ Total", 2),
+            ("Pumps P1 P2", 1),
+            ("Pumps p1 p2 Итого", 1),
         ] {
             assert_eq!(check_words(words).unwrap_err().0, line, "{words}");
         }
     }
 
     #[test]
-    fn a_row_that_is_odd_in_only_one_way_gets_a_warning() {
-        for words in [
-            "ann+ bob+ Yhteensä",
-            "0+ 1+ 2",
-            "ann bob Total",
-            "ann+ bob Total",
-        ] {
+    fn the_only_member_without_an_id_gets_a_warning() {
+        for words in ["ann+ bob+ cy", "0+ 1+ 2"] {
             let warning = check_words(words).unwrap().unwrap();
             assert!(warning.starts_with("warning: line 3 "), "{warning}");
         }
@@ -97,7 +87,15 @@ mod tests {
 
     #[test]
     fn ordinary_lists_have_no_odd_row() {
-        for words in ["total", "ann+ bob", "ann+ total+", "ann+ bob+ cy di"] {
+        for words in [
+            "Ann",
+            "Ann Bob",
+            "Ann Bob pump-1",
+            "host ann total",
+            "ann+ bob",
+            "ann+ Bob+",
+            "ann+ bob+ cy di",
+        ] {
             assert_eq!(check_words(words), Ok(None), "{words}");
         }
     }
