@@ -5,5 +5,6 @@ pub(crate) mod exit;
 pub(crate) mod format;
 pub(crate) mod logging;
 pub(crate) mod proofs;
+pub(crate) mod secret_output;
 pub(crate) mod signals;
 pub(crate) mod stderr;

@@ -41,7 +41,9 @@ fn file_in(text: &str) -> Option<&'static str> {
         rest.starts_with(['"', '\'', '\\'])
     }) {
         Some("an invitation")
-    } else if has("ed25519", starts_with_key) && text.contains("tidings-key-v1") {
+    } else if has("ed25519", |rest| {
+        rest.starts_with(char::is_whitespace) && starts_with_key(rest)
+    }) {
         Some("a key file")
     } else if has("secret", is_assigned_key) {
         Some("a group keys file")
@@ -121,6 +123,7 @@ mod tests {
             ),
             ("key file", format!("tidings-key-v1 ed25519 {key}\n")),
             ("key file", format!("tidings-key-v1 ed25519 {}", &key[..40])),
+            ("key file", format!("v1 ed25519 {key}")),
             ("group keys", format!("[[group]]\r\nsecret = \"{key}\"\r\n")),
             ("group keys", format!("secret='{key}'")),
             ("distributor", format!("tidings-periods-v2\n7 {key}\n")),

@@ -60,9 +60,9 @@ pub struct Invitation {
 
 impl Invitation {
     /// Whether a text is JSON, and so neither an address, nor a path, nor TOML. That is also true
-    /// of an invitation with other text around it, so that [`parse`](Self::parse) can say so.
+    /// of a damaged invitation, or one within other text, so that [`parse`](Self::parse) can say so.
     pub fn is_json(text: &str) -> bool {
-        trimmed(text).starts_with('{') || is_wrapped(text)
+        trimmed(text).starts_with('{') || has_format_field(text)
     }
 
     /// Reads an invitation. Unknown fields are ignored.
@@ -135,13 +135,19 @@ impl fmt::Debug for Invitation {
     }
 }
 
-/// Whether an invitation begins after other text, and not in a comment of TOML.
+/// Whether an invitation begins after other text.
 fn is_wrapped(text: &str) -> bool {
-    let is_field = |rest: &str| rest.starts_with(['"', '\\']);
+    !trimmed(text).starts_with('{') && text.contains('{') && has_format_field(text)
+}
+
+/// Whether the field that marks an invitation occurs, perhaps escaped, outside a comment of TOML.
+fn has_format_field(text: &str) -> bool {
+    let is_field = |rest: &str| {
+        let rest = rest.trim_start_matches('\\').strip_prefix('"');
+        rest.is_some_and(|rest| rest.trim_start().starts_with(':'))
+    };
     let mut lines = text.lines().filter_map(|line| line.split('#').next());
-    !trimmed(text).starts_with('{')
-        && text.contains('{')
-        && lines.any(|line| line.split(FORMAT_FIELD).skip(1).any(is_field))
+    lines.any(|line| line.split(FORMAT_FIELD).skip(1).any(is_field))
 }
 
 /// Editors on Windows may put a byte order mark first.

@@ -68,6 +68,9 @@ def test_no_error_quotes_a_secret_that_was_passed_in_place_of_a_path(
             assert key.split()[-1][:16] not in repr(raised.value) + caplog.text
     with pytest.raises(tidings.Error, match="other text surrounds it"):
         tidings.open(f"```json\n{invitation}\n```")
+    with pytest.raises(tidings.Error, match="copy all of it again") as raised:
+        tidings.open(invitation[1:])
+    assert key.split()[-1][:16] not in repr(raised.value) + caplog.text
 
 
 def test_the_command_continues_from_a_readers_position(station, node, command):

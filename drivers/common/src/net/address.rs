@@ -11,6 +11,8 @@ use std::thread;
 use tidings::NodeId;
 use tidings_tls::{Session, Tls, TlsFault};
 
+use crate::secrets::shown_address;
+
 /// The address of a station: `tls://NODE_ID@HOST:PORT`, or on loopback `tcp://[NODE_ID@]HOST:PORT`.
 ///
 /// Without a scheme, an address with a node id uses TLS and any other uses TCP. Case and
@@ -38,7 +40,7 @@ pub struct ListenAddress {
     pub secure: bool,
 }
 
-/// Why an address was rejected.
+/// Why an address was rejected. The address in it lacks any password or key that the text had.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AddressError {
@@ -171,7 +173,7 @@ impl StationAddress {
     /// # Errors
     /// The address is malformed, or uses plain TCP beyond loopback.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
-        let address = || text.to_owned();
+        let address = || shown_address(text);
         let (secure, rest) = split_scheme(text)?;
         let secure = secure.unwrap_or_else(|| rest.contains('@'));
         let (pin, host_port) = match rest.rsplit_once('@') {
@@ -273,7 +275,7 @@ impl ListenAddress {
     /// # Errors
     /// The address is malformed, does not resolve, or uses plain TCP beyond loopback.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
-        let address = || text.to_owned();
+        let address = || shown_address(text);
         let (secure, host_port) = split_scheme(text)?;
         let secure = secure.unwrap_or(true);
         let (host, port) = split(text, host_port)?;
@@ -316,14 +318,14 @@ fn split_scheme(text: &str) -> Result<(Option<bool>, &str), AddressError> {
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("tcp") => Ok((Some(false), rest)),
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("tls") => Ok((Some(true), rest)),
         Some(_) => Err(AddressError::UnknownScheme {
-            address: text.to_owned(),
+            address: shown_address(text),
         }),
     }
 }
 
 /// Returns the host, without brackets, and the port.
 fn split<'t>(text: &str, host_port: &'t str) -> Result<(&'t str, u16), AddressError> {
-    let address = || text.to_owned();
+    let address = || shown_address(text);
     let host_port = host_port.strip_suffix('/').unwrap_or(host_port);
     // The last colon of `[::1]` belongs to the address.
     let (host, port) = match host_port.rsplit_once(':') {
@@ -357,7 +359,7 @@ fn require_loopback(text: &str, sockets: &[SocketAddr], secure: bool) -> Result<
     let remote = |socket: &&SocketAddr| !secure && !socket.ip().to_canonical().is_loopback();
     match sockets.iter().find(remote) {
         Some(remote) => Err(AddressError::NotLoopback {
-            address: text.to_owned(),
+            address: shown_address(text),
             resolved: remote.ip(),
         }),
         None => Ok(()),
@@ -372,6 +374,22 @@ mod tests {
 
     fn refused(text: &str) -> AddressError {
         StationAddress::parse(text).unwrap_err()
+    }
+
+    #[test]
+    fn an_error_quotes_neither_a_key_nor_a_password() {
+        let secret = "5e".repeat(32);
+        for text in [
+            format!(r#""key":"tidings-key-v1 ed25519 {secret}","stations":["tcp://127.0.0.1:1"#),
+            format!("tidings-key-v1 ed25519 {secret}"),
+            format!("nats://ann:{secret}@127.0.0.1:4222"),
+            format!("tls://ann:{secret}@127.0.0.1:4222"),
+        ] {
+            let station = StationAddress::parse(&text).unwrap_err();
+            let listener = ListenAddress::parse(&text).unwrap_err();
+            let shown = format!("{station} {station:?} {listener} {listener:?}");
+            assert!(!shown.contains("5e5e"), "{shown}");
+        }
     }
 
     #[test]

@@ -23,7 +23,7 @@ impl PeerAddress {
     /// The address is malformed, has no node id, or uses plain TCP beyond loopback.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
         let no_id = || AddressError::MissingPeerId {
-            address: text.to_owned(),
+            address: crate::secrets::shown_address(text),
         };
         // Without this check, `HOST:PORT` would be refused as plain TCP beyond loopback.
         if !text.contains('@') {

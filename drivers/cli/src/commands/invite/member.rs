@@ -23,8 +23,8 @@ use crate::commands::membership::{self, DeliveryArgs, Issued, TermNotes, Terms, 
 use crate::commands::up::folder::{Folder, Realm, read_id, unwritable, write};
 use crate::files::keyfile;
 use crate::terminal::exit::{Exit, Failure, print, write_failure, write_output};
-use crate::terminal::format;
 use crate::terminal::stderr::log;
+use crate::terminal::{format, secret_output};
 use crate::values::names::shown;
 use crate::values::parse;
 
@@ -131,6 +131,7 @@ impl Member {
             invitation["inviter"] = json!(inviter.filters());
         }
         if id.is_none() {
+            secret_output::make_private()?;
             invitation["key"] = key_text(&seed).as_str().into();
         }
         self.save_id(node)?;

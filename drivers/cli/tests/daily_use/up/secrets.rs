@@ -76,3 +76,28 @@ fn text_around_an_invitation_is_named_as_the_cause() {
         assert!(!run.exits(code).logged(message).err().contains("ed25519"));
     }
 }
+
+#[test]
+fn a_redirected_invitation_is_private_and_a_damaged_one_is_not_quoted() {
+    let (site, _service) = realm(&[]);
+    let line = "sh -c 'umask 022; $T invite team alice --json >alice.json && ls -l alice.json'";
+    let listed = site.shell(line).exits(0).out();
+    assert!(listed.starts_with("-rw-------"), "{listed}");
+
+    let invitation = site.read("alice.json");
+    let (before_key, key) = invitation.split_once(" ed25519 ").unwrap();
+    for (damaged, cause) in [
+        (&invitation[1..], "copy all of it again"),
+        (
+            &invitation[before_key.len()..],
+            "the contents of a key file",
+        ),
+    ] {
+        let error = tidings_common::Target::from(damaged)
+            .settings()
+            .unwrap_err();
+        let shown = format!("{error} {error:?}");
+        assert!(shown.contains(cause), "{shown}");
+        assert!(!shown.contains(&key[..16]), "{shown}");
+    }
+}
