@@ -65,7 +65,7 @@ fn check_file(script: &[u8]) {
         earlier.is_some_and(|((_, before), _)| before + 1 < *seq)
     });
     let bad_line = reused.or(after_holes.map(|(_, (_, line))| *line).min());
-    match Verifier::new().verify(text.as_bytes()) {
+    match Verifier::new().any_publisher().verify(text.as_bytes()) {
         Ok(report) => {
             assert_eq!(bad_line, None);
             assert_eq!(
@@ -85,7 +85,7 @@ fn check_file(script: &[u8]) {
 }
 
 fn check_edit(genuine: &[u8], edited: &[u8]) {
-    let Ok(report) = Verifier::new().verify(edited) else {
+    let Ok(report) = Verifier::new().any_publisher().verify(edited) else {
         assert_ne!(genuine, edited);
         return;
     };

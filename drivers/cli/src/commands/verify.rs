@@ -38,8 +38,8 @@ pub(crate) struct VerifyArgs {
     /// together, in any order
     #[arg(value_name = "FILE", required = true, value_parser = parse::path_flag())]
     files: Vec<PathBuf>,
-    /// The publishers to accept: open, invited (members at the date of each fact), or node:ID
-    /// (repeatable) [default: open]
+    /// Required. The publishers to accept: invited (members at the date of each fact), node:ID
+    /// (repeatable), or open
     #[arg(long, value_name = "SOURCE", value_parser = parse_source)]
     from: Vec<Source>,
     /// A realm and its key, whose terms name the publishers and decide --from invited; repeatable
@@ -152,7 +152,9 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
 
 fn accepted(from: &[Source]) -> Result<Sources, Failure> {
     match sources(from) {
-        _ if from.is_empty() => Ok(Sources::Open),
+        _ if from.is_empty() => Err(Failure::usage(
+            "cannot verify without --from, because anybody can sign a file. add --from invited for the members, --from node:ID for each publisher, or --from open for anybody",
+        )),
         Ok(known @ (Sources::Invited | Sources::Nodes(_) | Sources::Open)) => Ok(known),
         _ => Err(Failure::usage(
             "cannot verify: --from takes open or invited alone, or node:ID. use invited for the members, or list each as node:ID",

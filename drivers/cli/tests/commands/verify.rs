@@ -36,11 +36,16 @@ fn export(count: u64, input: &str, both: &[&str], publisher: &[&str]) -> String 
     fs::read_to_string(file).unwrap()
 }
 
-/// Returns the exit code, and standard output or else standard error.
+/// Returns the exit code, and standard output or else standard error. Any publisher is accepted
+/// unless `flags` say otherwise.
 fn verify(text: &str, flags: &[&str]) -> (i32, String) {
     let file = folder("verify").join("audit.jsonl");
     fs::write(&file, text).unwrap();
-    let output = run(&[&["verify", name(&file)], flags].concat());
+    let from: &[&str] = match flags.contains(&"--from") {
+        true => &[],
+        false => &["--from", "open"],
+    };
+    let output = run(&[&["verify", name(&file)], from, flags].concat());
     match output.status.code().unwrap() {
         0 => (0, stdout(&output)),
         code => (code, stderr(&output)),
@@ -136,6 +141,9 @@ fn a_sealed_export_needs_the_keys_of_its_group() {
 #[test]
 fn wrong_flags_and_missing_files_are_usage_errors() {
     refused(&["sub", "demo/a", "--from", "open", "--signed"], "--json");
-    refused(&["verify", "/no/such/file"], "check the path");
+    refused(
+        &["verify", "/no/such/file", "--from", "open"],
+        "check the path",
+    );
     refused(&["verify", "-", "--from", "members"], "node:ID");
 }

@@ -121,7 +121,10 @@ fn sealed_facts_pass_with_the_distributor_and_offline_with_the_saved_keys() {
         let verify = realm.verify(&unsealed, flags).exits(1);
         verify.logged("it is not sealed");
     };
-    realm.verify(&export, "").exits(1).logged("--config FILE");
+    realm
+        .verify(&export, "--from open")
+        .exits(1)
+        .logged("--config FILE");
     are_refused(&realm, &format!("{ONLINE} --save-keys saved.keys"));
     let saved = realm.site.folder.join("saved.keys");
     assert!(!saved.exists());
@@ -142,7 +145,10 @@ fn sealed_facts_pass_with_the_distributor_and_offline_with_the_saved_keys() {
 
     let keys = realm.site.read("saved.keys");
     realm.site.write("saved.keys", windows(&keys));
-    let untrusted = reports(realm.verify(&export, "--keys saved.keys"), "verified 2");
+    let untrusted = reports(
+        realm.verify(&export, "--from open --keys saved.keys"),
+        "verified 2",
+    );
     assert!(!untrusted.out().contains("alice"));
     let damaged = keys.replace("required", "off");
     realm.site.write("saved.keys", damaged);
@@ -167,9 +173,9 @@ fn saved_keys_replace_no_other_file_and_appear_in_no_message() {
     let line = keys.lines().find(|line| line.starts_with("key ")).unwrap();
     let subkey = line.rsplit(' ').next().unwrap();
     for (words, code) in [
-        ("verify saved.keys", 1),
-        ("verify export --config saved.keys", 2),
-        (r#"verify export --keys "$(cat saved.keys)""#, 2),
+        ("verify saved.keys --from open", 1),
+        ("verify export --from open --config saved.keys", 2),
+        (r#"verify export --from open --keys "$(cat saved.keys)""#, 2),
         ("sub demo/acme/a --from open --keys saved.keys", 2),
     ] {
         let log = site.shell(&format!("$T {words}")).exits(code).err();
@@ -244,6 +250,8 @@ fn the_newer_term_of_a_stolen_key_fails_an_older_export() {
     realm.save_keys(&with_thief).exits(0);
     realm.invite(&format!("alice --revoke --stolen={since}"));
     reports(realm.verify(&older, ONLINE), "key stolen from");
+    let unasked = realm.verify(&with_thief, "--config auditor/node.toml");
+    unasked.exits(2).logged("add --from invited");
     let verify = realm.verify(&with_thief, ONLINE).exits(1);
     verify.logged("(stolen)");
 

@@ -116,7 +116,7 @@ fn a_replay_owes_a_later_run_from_one_and_verify_points_out_its_range() {
     let replay = log.replay("", 1).logged("skipped: numbers 1 to 50 ");
     replay.logged("missing 50,");
     log.export("", 1);
-    let report = log.site.start("verify export").exits(0).out();
+    let report = log.site.start("verify export --from open").exits(0).out();
     assert_eq!(report.matches("the file lacks").count(), 1, "{report}");
     assert!(report.contains("lacks numbers 1 to 50 of"), "{report}");
 }
@@ -148,7 +148,10 @@ fn an_export_has_both_publications_of_a_conflict_and_delivers_only_the_first() {
             };
             assert_eq!(first["payload"], "pay 10");
             assert!(second["notice"] == "conflict" && second.get("payload").is_none());
-            let verify = log.site.start(&format!("verify export {keys}")).exits(1);
+            let verify = log
+                .site
+                .start(&format!("verify export --from open {keys}"))
+                .exits(1);
             verify.logged("also signed an earlier line as number 1");
         });
     }
@@ -165,7 +168,10 @@ fn a_twin_is_a_copy_in_a_replay_and_in_joined_exports() {
             );
             log.site
                 .write("export", all + &log.site.start(&line).exits(0).out());
-            let report = log.site.start(&format!("verify export {keys}")).exits(0);
+            let report = log
+                .site
+                .start(&format!("verify export --from open {keys}"))
+                .exits(0);
             assert!(report.out().contains("verified 1, late 0, repeated 1"));
         });
     }

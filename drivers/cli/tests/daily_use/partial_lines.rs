@@ -89,7 +89,7 @@ fn a_signed_export_passes_verify_after_a_killed_run() {
     let site = Site::new();
     kill_in_mid_write(&site, 1500, "--json --signed", &numbers(0, 20));
     site.write("export", resume(&site, "--json --signed").0);
-    site.start("verify export").exits(0);
+    site.start("verify export --from open").exits(0);
 }
 
 #[test]

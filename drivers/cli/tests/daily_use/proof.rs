@@ -249,7 +249,7 @@ fn flags_that_cannot_take_effect_are_refused() {
             "--mode ordered",
         ),
         (
-            "verify key --complete --topics demo/**/a",
+            "verify key --from open --complete --topics demo/**/a",
             "no valid filter",
         ),
     ] {

@@ -113,7 +113,7 @@ impl Audit {
         config.trust.extend(options.trust);
         let needs_terms = matches!(options.sources, Sources::Invited);
         let mut verifier = match options.sources {
-            Sources::Open => Verifier::new(),
+            Sources::Open => Verifier::new().any_publisher(),
             Sources::Nodes(nodes) => Verifier::new().publishers(nodes),
             Sources::Invited if config.trust.is_empty() => {
                 return Err(FileError::new(

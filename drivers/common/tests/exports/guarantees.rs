@@ -16,10 +16,13 @@ fn only_tallies_reveal_a_missing_start_end_or_sequence() {
     life.run(&mut outbox, 1);
     for removed in [1, 3, 6] {
         let short = life.without(&[removed]);
-        assert_eq!(verdict(Verifier::new(), &short), "passes");
+        assert_eq!(verdict(Verifier::new().any_publisher(), &short), "passes");
         assert_eq!(verdict(complete(), &short), "skipped starts_late");
     }
-    assert!(verdict(Verifier::new(), &life.without(&[2])).contains("number 2 is missing"));
+    assert!(
+        verdict(Verifier::new().any_publisher(), &life.without(&[2]))
+            .contains("number 2 is missing")
+    );
 }
 
 #[test]

@@ -244,6 +244,7 @@ pub(crate) fn term_line(record: &Record) -> String {
 
 pub(crate) fn complete() -> Verifier {
     Verifier::new()
+        .any_publisher()
         .trust(realm(), key_id(&key(REALM_SEED)))
         .complete("**")
 }

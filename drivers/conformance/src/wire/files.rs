@@ -27,7 +27,7 @@ pub(crate) fn invitation(entry: &Value) -> Result<Value> {
 }
 
 pub(crate) fn export(entry: &Value) -> Result<Value> {
-    let mut verifier = Verifier::new();
+    let mut verifier = Verifier::new().any_publisher();
     if let Some(trust) = entry.get("trust") {
         let (realm, key) = (trust.array("realm")?, trust.array("key")?);
         verifier = verifier

@@ -108,7 +108,7 @@ fn at_two_stations(site: &Site, [first, second]: [&str; 2]) {
         offline: &at(&closed_port.local_addr().unwrap()),
         direct: &at(&endpoint(second)),
         reader: &format!("--from open --keys group.keys --station {second}"),
-        verifier: "--keys group.keys",
+        verifier: "--from open --keys group.keys",
     };
     parties.get_each_fact_once("+3d");
 }
@@ -173,5 +173,5 @@ fn a_resuming_reader_gets_a_fact_once_that_was_signed_again_after_no_subscriber(
     assert_eq!(export.matches("\"again\"").count(), 1, "{export}");
     assert!(!export.contains("conflict"), "{export}");
     site.write("export", export);
-    site.start("verify export").exits(0);
+    site.start("verify export --from open").exits(0);
 }

@@ -23,7 +23,11 @@ fn export(site: &Site, topics: &[&str], filter: &str) -> String {
 
 /// The proof of the one publisher, whether or not the lines pass.
 fn claim(lines: &str) -> Option<Proof> {
-    match Verifier::new().complete("demo/**").verify(lines.as_bytes()) {
+    match Verifier::new()
+        .any_publisher()
+        .complete("demo/**")
+        .verify(lines.as_bytes())
+    {
         Ok(report) => report.proofs.first().copied(),
         Err(VerifyError::Incomplete { proofs, .. }) => proofs.first().copied(),
         Err(_) => None,
@@ -84,5 +88,5 @@ fn the_topics_and_the_realm_come_from_the_command_and_never_from_the_file() {
     verify("edited --topics demo/a")
         .exits(1)
         .logged("differs from the signed one");
-    site.start("verify narrow").exits(0);
+    site.start("verify narrow --from open").exits(0);
 }

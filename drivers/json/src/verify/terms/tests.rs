@@ -63,7 +63,9 @@ fn fact(seq: u64, millis: u64) -> String {
 }
 
 fn trusting() -> Verifier {
-    Verifier::new().trust(realm(), key_id(&key(REALM_SEED)))
+    Verifier::new()
+        .any_publisher()
+        .trust(realm(), key_id(&key(REALM_SEED)))
 }
 
 fn run(verifier: Verifier, text: &str) -> Result<Report, String> {
@@ -158,7 +160,7 @@ fn an_edited_term_fails_whoever_is_accepted() {
         ("{", r#"{"payload":1,"#, "a notice has the field"),
     ] {
         let text = fact(1, 11 * DAY) + &term(&record).replacen(from, to, 1);
-        fails(run(Verifier::new(), &text), 2, why);
+        fails(run(Verifier::new().any_publisher(), &text), 2, why);
         fails(invited(&text), 2, why);
     }
 }
@@ -173,7 +175,12 @@ fn only_the_trusted_key_names_and_admits_a_publisher() {
     let terms = run(trusting(), &renamed).unwrap().terms;
     let names = Vec::from_iter(terms.iter().map(|it| it.term().unwrap().name.as_deref()));
     assert_eq!(names, [Some("alice")]);
-    assert_eq!(run(Verifier::new(), &renamed).unwrap().terms, []);
+    assert_eq!(
+        run(Verifier::new().any_publisher(), &renamed)
+            .unwrap()
+            .terms,
+        []
+    );
 
     let stranger = line_with(2, 1, "paid", |_| {});
     fails(invited(&(genuine.clone() + &stranger)), 3, "has no term");
