@@ -51,7 +51,8 @@ impl Setup {
     ///
     /// In a group such as `demo/acme`, the first segment names the realm, and the second the
     /// organisation. The station admits only the realm's members, and keeps their facts for seven
-    /// days. Every topic under the group is sealed, and the other topics of the realm are not.
+    /// days. Every topic under the group is sealed. The realm's other topics are not, as with
+    /// `--sealed 'GROUP/**'`, unless you add that to the [rules](Self::rules).
     ///
     /// # Panics
     /// The group is no topic of at least two segments.

@@ -111,6 +111,13 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     }
     node::close(&node).await;
     log(ledger.line());
+    if let Some(group) = &args.node.file.group
+        && ledger.was_refused_unsealed()
+    {
+        log(format_args!(
+            "the station accepts only sealed publications on this topic. publish at or below the group {group:?}"
+        ));
+    }
     if ledger.no_subscriber.get() > 0 {
         log("some publications had no subscriber. to receive them, start tidings sub first");
     }

@@ -26,7 +26,8 @@ impl Team {
     }
 
     fn up(&self) -> Process {
-        let up = "up team --group demo/acme --listen tcp://127.0.0.1:PORT";
+        // One test also reads a topic outside the group.
+        let up = "up team --group demo/acme --listen tcp://127.0.0.1:PORT --sealed demo/acme/**";
         self.0.start(up).awaits("invite team")
     }
 

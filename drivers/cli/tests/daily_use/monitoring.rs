@@ -198,7 +198,8 @@ fn json_logs_have_links_and_sources_but_no_payloads_or_control_characters() {
 fn the_highest_verbosity_logs_frames_without_their_content() {
     let site = Site::new();
     let logs = "-vvv --log-format json";
-    let up = format!("up team --group demo/acme --listen tcp://127.0.0.1:PORT {logs}");
+    let realm = "--group demo/acme --sealed demo/acme/**";
+    let up = format!("up team {realm} --listen tcp://127.0.0.1:PORT {logs}");
     let up = site.start(&up).awaits("invite team");
     site.start("invite team pump").exits(0);
     let reader = format!("sub demo/acme/a --from open --config pump/node.toml --count 1 {logs}");

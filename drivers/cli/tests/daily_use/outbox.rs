@@ -39,7 +39,9 @@ impl Realm {
     /// `settings` are appended to the station's file.
     fn start_with(site: Site, flags: &str, settings: &str) -> Self {
         let line = "up team --group demo/acme --listen tcp://127.0.0.1:PORT --keep demo=forever";
-        let start = || site.start(&format!("{line} {flags}")).awaits("invite team");
+        // Some tests need a topic without keys.
+        let line = format!("{line} --sealed demo/acme/** {flags}");
+        let start = || site.start(&line).awaits("invite team");
         let mut up = start();
         if !settings.is_empty() {
             up.stops("-TERM", 0);

@@ -9,6 +9,7 @@ mod names;
 mod operator;
 mod passes;
 mod presence;
+mod sealing;
 mod secrets;
 mod slow_links;
 mod sources;
@@ -38,6 +39,9 @@ use crate::daily_use::site::{Process, Site, is_available};
 const UP: &str = "up team --group demo/acme --listen tcp://127.0.0.1:PORT";
 const UP_ON_PORT_0: &str =
     "up team --group demo/acme --listen tcp://127.0.0.1:0 --websocket 127.0.0.1:0";
+
+/// Makes a new folder accept unsealed publications outside its group.
+const ONLY_THE_GROUP: &str = "--sealed demo/acme/**";
 
 fn up(site: &Site, flags: &str) -> Process {
     site.start(&format!("{UP} {flags}")).awaits("invite team")
@@ -176,7 +180,8 @@ fn the_station_refuses_strangers_other_realms_and_unsealed_publications() {
     for (topic, file, code, message) in [
         ("demo/acme/news", "alice/plain.toml", 4, "not_sealed"),
         ("demo/acme", "alice/plain.toml", 4, "not_sealed"),
-        ("demo/public", "alice/plain.toml", 0, "routed 1"),
+        ("demo/public", "alice/plain.toml", 4, "not_sealed"),
+        ("demo", "alice/plain.toml", 4, "not_sealed"),
         ("other/news", "alice/plain.toml", 4, "not_allowed"),
         ("demo/public", "stranger.toml", 4, "not_allowed"),
     ] {

@@ -39,8 +39,8 @@ pub(crate) fn the_recipes_need_no_port_at_home_and_no_secret_at_the_station(net:
     let sockets = String::from_utf8(sockets.stdout).unwrap();
     let is_local = Vec::from_iter(sockets.lines().map(|line| line.contains(" 127.0.0.1:")));
     assert_eq!(is_local, [true; 2], "{sockets}");
-    // The search must be able to find what the station has stored.
-    hosts.member("desk", "pub demo/open -m unsealed").exits(0);
+    let typo = hosts.member("desk", &format!("pub demo/acne/pay -m {PAYLOAD}"));
+    typo.exits(4).logged("not_sealed");
     assert_holds_no_secret(&hosts.0);
     relay.stops("-TERM", 0);
     assert_holds_no_secret(&hosts.0);
@@ -102,7 +102,8 @@ fn assert_holds_no_secret(site: &Site) {
         let hex = text.split_whitespace().find(|it| it.len() == 64).unwrap();
         has(hex.as_bytes()) || has(&base16ct::lower::decode_vec(hex).unwrap())
     };
-    assert!(has(b"unsealed") && has_secret_of("relay/station.key"));
+    // The search must be able to find what the station has stored.
+    assert!(has(b"demo/acme/sensors/pump") && has_secret_of("relay/station.key"));
     assert!(!has(PAYLOAD.as_bytes()));
     for file in [
         "team/realm.key",
@@ -127,7 +128,7 @@ fn contents(path: &Path) -> Vec<u8> {
 
 pub(crate) fn a_restored_station_gets_a_revoked_member_no_key(_: &Net) {
     let hosts = Hosts(Site::new());
-    let (up, relay) = hosts.set_up("");
+    let (up, relay) = hosts.set_up("--sealed 'demo/acme/**'");
     hosts.invite("alice");
     hosts.invite("eve");
     hosts.member("eve", "pub demo/acme/old -m before").exits(0);

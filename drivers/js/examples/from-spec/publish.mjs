@@ -1,11 +1,12 @@
 // A publisher on Node's own modules, written from vectors/WIRE.md. It does not use the package.
 //
-//     tidings up team --group demo/acme --listen tls://0.0.0.0:7400
+//     tidings up team --group demo/acme --sealed 'demo/acme/**' --listen tls://0.0.0.0:7400
 //     tidings invite team alice --host example.com
 //     node publish.mjs tls://NODEID@example.com:7400 alice/node.key demo/doors opened closed
 //
 // The address is in alice/node.toml, and the topic's first segment is the realm. The program does
-// not seal, so its topic must lie outside the group. It does not resend either.
+// not seal, so its topic must lie outside the group, and `--sealed` keeps a new realm from sealing
+// those topics too. It does not resend either.
 
 import { readFileSync } from "node:fs";
 import { publication, signerOf } from "./keys.mjs";

@@ -30,7 +30,7 @@ pub(super) fn remedy(code: &CodeInfo) -> Option<&'static str> {
             "give a --key that the station's --may-publish allows on this topic"
         }
         ("PublishRefusal", "not_sealed") => {
-            "the station has --sealed; publish with --keys, or with --group and --grant"
+            "publish inside your group, with --keys or with --group and --grant; otherwise narrow the station's sealed"
         }
         ("PublishRefusal", "expired") => "check the clocks, or raise pub --ttl",
         ("PublishRefusal", "window_full") => "raise station.limits.publish_window",

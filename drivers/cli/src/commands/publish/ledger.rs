@@ -155,6 +155,11 @@ impl Ledger {
         )
     }
 
+    /// Whether the last refusal was for a missing seal.
+    pub(super) fn was_refused_unsealed(&self) -> bool {
+        self.last_refusal.get() == Some(PublishRefusal::NotSealed)
+    }
+
     /// Shows progress until cancelled: every second on a terminal, and otherwise every 5 s in
     /// which a count has changed or an answer is outstanding.
     pub(super) async fn show_progress(&self) {

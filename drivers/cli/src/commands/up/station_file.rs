@@ -28,7 +28,7 @@ const KEEP: &str = "7d";
 
 /// `args` may name another age, which is saved even if it is shorter.
 pub(super) fn create(file: &Path, realm: &Realm, args: &UpArgs) -> Result<(), Failure> {
-    let (group, name) = (&realm.group, realm::name(None, &realm.group));
+    let name = realm::name(None, &realm.group);
     let age = args.station.keep.realms().get(name).copied().flatten();
     let age = age.map_or_else(|| KEEP.into(), age_text);
     let text = format!(
@@ -36,15 +36,28 @@ pub(super) fn create(file: &Path, realm: &Realm, args: &UpArgs) -> Result<(), Fa
          [station]\nkey = \"station.key\"\ndata = \"data\"\ntrust = [{}]\nadmit = [{}, \"none\"]\n\
          # Members need no new grant files.\nextend_grants = true\n\
          keep = [{}]\n# How long sealed facts stay readable. With log, as long as they are kept.\n\
-         keep_keys = {}\nsealed = [{}, {}]\n",
+         keep_keys = {}\n# The station refuses unencrypted publications on these topics.\n\
+         sealed = {}\n",
         quoted(&realm.issuer.public_name()),
         quoted(&format!("{name}=members")),
         quoted(&format!("{name}={age}")),
         quoted(&keep_keys_text(args.keep_keys)),
-        quoted(group),
-        quoted(&format!("{group}/**")),
+        Array::from_iter(sealed_filters(realm, args)),
     );
     write(file, &text)
+}
+
+/// A new folder seals its whole realm, so that a mistyped topic leaves no plaintext in a log. If
+/// `--sealed` names topics of the realm, the folder seals only those and its group.
+fn sealed_filters(realm: &Realm, args: &UpArgs) -> Vec<String> {
+    let (group, name) = (&realm.group, realm::name(None, &realm.group));
+    let mut named = args.station.admission.permissions.sealed.clone();
+    named.retain(|filter| realm::name(None, filter) == name);
+    let prefix = if named.is_empty() { name } else { group };
+    let mut filters = vec![prefix.to_owned(), format!("{prefix}/**")];
+    named.retain(|filter| !filters.contains(filter));
+    filters.extend(named);
+    filters
 }
 
 pub(crate) fn save_listen(folder: &Folder, listen: &str) -> Result<(), Failure> {

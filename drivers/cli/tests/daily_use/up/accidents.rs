@@ -201,7 +201,9 @@ fn a_name_may_have_combining_marks_and_either_composition() {
 #[test]
 #[ignore = "slow"]
 fn a_publication_outside_the_group_causes_one_warning() {
-    let (site, _up) = realm(&["alice"]);
+    let site = Site::new();
+    let _up = up(&site, super::ONLY_THE_GROUP);
+    site.start("invite team alice").exits(0);
     let outside = site.start("pub demo/hr/pay --config alice/node.toml");
     let log = outside.feed("one\ntwo\n").exits(0).err();
     assert_eq!(log.matches("warning: not sealed").count(), 1, "{log}");

@@ -61,7 +61,8 @@ fn the_list_and_the_log_name_each_member() {
 #[test]
 #[ignore = "slow"]
 fn a_short_invitation_ends_by_itself_and_is_never_renewed() {
-    let (site, _up) = realm(&[]);
+    let site = Site::new();
+    let _up = up(&site, super::ONLY_THE_GROUP);
     site.start("invite team guest --for 31d")
         .exits(2)
         .logged("30d");

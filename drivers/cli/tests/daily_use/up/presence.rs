@@ -124,7 +124,10 @@ fn a_relay_answers_without_its_home_and_the_folder_adds_what_it_lacks() {
 #[ignore = "slow"]
 fn a_replaced_device_keeps_its_own_topic_and_its_former_key_loses_it() {
     let site = Site::new();
-    let _service = up(&site, "--may-publish demo/sensors/*=own");
+    let _service = up(
+        &site,
+        "--may-publish demo/sensors/*=own --sealed demo/acme/**",
+    );
     assert!(
         site.read("team/station.toml")
             .contains("demo/sensors/*=own")
@@ -147,7 +150,10 @@ fn a_replaced_device_keeps_its_own_topic_and_its_former_key_loses_it() {
 #[ignore = "slow"]
 fn the_metrics_port_pages_the_members_and_top_reads_every_page() {
     let site = Site::new();
-    let service = up(&site, "--metrics 127.0.0.1:0 --may-subscribe demo/a/*=own");
+    let service = up(
+        &site,
+        "--metrics 127.0.0.1:0 --may-subscribe demo/a/*=own --sealed demo/acme/**",
+    );
     let http = between(&service.err(), "http://", "/metrics");
     site.start("invite team pump").exits(0);
     let _service = service.awaits("admitted pump (");

@@ -1,6 +1,6 @@
 //! `sub` reads what a library's node would read, also if its filter is not within one group.
 
-use super::{publish, realm};
+use super::{ONLY_THE_GROUP, publish, up};
 use crate::daily_use::site::{Process, Site};
 
 fn history(site: &Site, filter: &str, flags: &str) -> Process {
@@ -17,7 +17,9 @@ fn sorted(reader: Process) -> Vec<String> {
 }
 
 fn realm_with_news() -> (Site, Process) {
-    let (site, up) = realm(&["alice"]);
+    let site = Site::new();
+    let up = up(&site, ONLY_THE_GROUP);
+    site.start("invite team alice").exits(0);
     publish(&site, "alice", "-m sealed").exits(0);
     site.start("pub demo/town/news --config alice/node.toml -m clear")
         .exits(0);
