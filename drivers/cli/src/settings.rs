@@ -7,6 +7,7 @@ mod changes;
 pub(crate) mod complete;
 pub(crate) mod config;
 mod defaults;
+pub(crate) mod deployment;
 pub(crate) mod example;
 pub(crate) mod keep;
 pub(crate) mod node_args;

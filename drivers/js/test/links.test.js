@@ -74,7 +74,7 @@ describe("links", { concurrency: 4 }, () => {
   });
 
   it("a station warns of a trusted proxy that names no client", async (t) => {
-    const server = await station(t, { flags: ["--trusted-proxy", "127.0.0.1"] });
+    const server = await station(t, { flags: ["--trusted-proxy", "127.0.0.1", "--admit", "open"] });
     class Forwarded extends WebSocket {
       constructor(url, protocol) {
         super(url, protocol, { headers: { "X-Forwarded-For": "192.0.2.1" } });

@@ -177,7 +177,7 @@ impl Backbone {
         self
     }
 
-    /// Sets the login. Default: none.
+    /// Sets the login. Default: none. Some [`Credentials`] need TLS.
     pub fn credentials(self, credentials: Credentials) -> Self {
         self.credentials_from(move || credentials.clone())
     }
@@ -237,7 +237,7 @@ impl Backbone {
         } else if self.domain.as_deref().is_some_and(|name| !is_token(name)) {
             "a JetStream domain must be a name without spaces, dots, * and >"
         } else {
-            return Ok(());
+            return self.connection.check();
         };
         Err(BackboneError::Setting(rule))
     }

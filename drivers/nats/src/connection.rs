@@ -2,6 +2,7 @@
 //! without quoting a password.
 
 use std::future::ready;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use async_nats::{
 };
 
 use crate::BackboneError;
-use crate::login::Login;
+use crate::login::{Login, NEEDS_TLS};
 
 /// Three intervals without a whole message end the connection, before a station declares an outage.
 /// A ping waits behind a long message, so this also bounds the round trip of that message.
@@ -36,16 +37,22 @@ impl Connection {
         &self,
         on_event: impl Fn(Event) + Send + Sync + 'static,
     ) -> Result<Client, BackboneError> {
+        let ignores_announced = self.ignores_announced();
+        // The credentials can change while the client lives, so each answer checks them again.
+        let is_private = self.requires_tls() || ignores_announced;
         let mut options = match self.login.clone() {
             None => ConnectOptions::new(),
             Some(login) => {
                 // Malformed credentials fail before any server is tried.
-                login.answer(&[])?;
+                login.answer(&[], is_private)?;
                 ConnectOptions::with_auth_callback(move |nonce| {
-                    ready(login.answer(&nonce).map_err(AuthError::new))
+                    ready(login.answer(&nonce, is_private).map_err(AuthError::new))
                 })
             }
         };
+        if ignores_announced {
+            options = options.ignore_discovered_servers();
+        }
         options = match self.requires_tls() {
             // The requirement also covers the servers that a cluster announces.
             true => options.require_tls(true),
@@ -87,6 +94,25 @@ impl Connection {
         }
     }
 
+    /// Refuses a login that a listed server on another host would get in the clear. A server that
+    /// demands TLS itself is no protection, because anybody on the path can forge its greeting.
+    pub(crate) fn check(&self) -> Result<(), BackboneError> {
+        match self.reveals_login() && !self.servers.iter().all(is_loopback) {
+            true => Err(NEEDS_TLS),
+            false => Ok(()),
+        }
+    }
+
+    /// Whether the client keeps to its listed servers on loopback. async-nats would send the same
+    /// login to every server that they announce, and those may be on other hosts.
+    pub(crate) fn ignores_announced(&self) -> bool {
+        self.reveals_login() && self.servers.iter().all(is_loopback)
+    }
+
+    fn reveals_login(&self) -> bool {
+        !self.requires_tls() && self.login.as_ref().is_some_and(Login::is_replayable)
+    }
+
     fn requires_tls(&self) -> bool {
         self.inherits_tls
             || self.servers.iter().any(ServerAddr::tls_required)
@@ -99,6 +125,14 @@ impl Connection {
         let servers: Vec<_> = self.servers.iter().map(address).collect();
         let servers = servers.join(", ");
         BackboneError::Unreachable { servers, cause }
+    }
+}
+
+/// Any other name may lead to another host at its next lookup.
+fn is_loopback(server: &ServerAddr) -> bool {
+    match server.host().parse::<IpAddr>() {
+        Ok(address) => address.to_canonical().is_loopback(),
+        Err(_) => server.host().eq_ignore_ascii_case("localhost"),
     }
 }
 

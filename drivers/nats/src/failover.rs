@@ -51,6 +51,9 @@ async fn find_other(
     client: &Client,
     current: &ServerInfo,
 ) -> Result<(), String> {
+    if connection.ignores_announced() {
+        return Err("they would get the login without TLS, so list them as tls://".into());
+    }
     let pool = client.server_pool().await.map_err(|it| it.to_string())?;
     let mut announced = Vec::from_iter(pool.into_iter().filter(|server| server.is_discovered));
     announced.truncate(MAX_PROBES);

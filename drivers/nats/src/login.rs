@@ -5,11 +5,20 @@ use std::fmt;
 use std::sync::Arc;
 
 use async_nats::Auth;
+use data_encoding::BASE64URL_NOPAD;
 use nkeys::KeyPair;
+use serde_json::Value;
 
 use crate::BackboneError;
 
+pub(crate) const NEEDS_TLS: BackboneError = BackboneError::Setting(
+    "a password, a token or a bearer JWT needs TLS beyond loopback; write the NATS addresses as tls://HOST:PORT, or log in with an NKey",
+);
+
 /// How a station logs in to NATS. The `Debug` output omits the contents.
+///
+/// A password, a token and a bearer JWT are sent as they are, so they need TLS unless every server
+/// is on loopback. An NKey and any other JWT only sign the server's challenge.
 #[derive(Clone)]
 #[non_exhaustive]
 pub enum Credentials {
@@ -28,6 +37,17 @@ pub enum Credentials {
     Jwt(String),
 }
 
+impl Credentials {
+    /// Whether anybody who reads this login on the wire can use it too.
+    fn is_replayable(&self) -> bool {
+        match self {
+            Self::Password { .. } | Self::Token(_) => true,
+            Self::NKey(_) => false,
+            Self::Jwt(text) => parse_creds(text).is_some_and(|(jwt, _)| is_bearer(jwt)),
+        }
+    }
+}
+
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Credentials").finish_non_exhaustive()
@@ -39,10 +59,19 @@ impl fmt::Debug for Credentials {
 pub(crate) struct Login(pub(crate) Arc<dyn Fn() -> Credentials + Send + Sync>);
 
 impl Login {
-    /// Answers the challenge of a server.
-    pub(crate) fn answer(&self, nonce: &[u8]) -> Result<Auth, BackboneError> {
+    /// Whether anybody who reads the present login on the wire can use it too.
+    pub(crate) fn is_replayable(&self) -> bool {
+        (self.0)().is_replayable()
+    }
+
+    /// Answers the challenge of a server. `is_private` says that no other host can read the answer.
+    pub(crate) fn answer(&self, nonce: &[u8], is_private: bool) -> Result<Auth, BackboneError> {
+        let credentials = (self.0)();
+        if !is_private && credentials.is_replayable() {
+            return Err(NEEDS_TLS);
+        }
         let mut auth = Auth::new();
-        match (self.0)() {
+        match credentials {
             Credentials::Password { user, password } => {
                 (auth.username, auth.password) = (Some(user), Some(password));
             }
@@ -66,6 +95,14 @@ impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Login").finish_non_exhaustive()
     }
+}
+
+/// NATS accepts a bearer JWT without a signature.
+fn is_bearer(jwt: &str) -> bool {
+    let body = jwt.split('.').nth(1).unwrap_or_default();
+    let body = BASE64URL_NOPAD.decode(body.as_bytes()).unwrap_or_default();
+    let claims: Value = serde_json::from_slice(&body).unwrap_or_default();
+    claims.pointer("/nats/bearer_token") == Some(&Value::Bool(true))
 }
 
 /// The JWT and the seed each stand alone between two lines of dashes. async-nats keeps its parser

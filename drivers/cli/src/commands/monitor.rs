@@ -1,7 +1,8 @@
 //! The HTTP server for monitoring.
 //!
 //! A station serves `/metrics`, `/healthz`, `/status` and `/members` with it. The service that
-//! renews membership records uses the same server.
+//! renews membership records uses the same server. The server has no authentication, so it gives
+//! other hosts only the pages that name no node and no topic.
 
 pub(crate) mod meanings;
 pub(crate) mod members;
@@ -36,6 +37,10 @@ const MAX_CONNECTIONS: usize = 64;
 const MAX_REQUEST: usize = 16 * 1024;
 /// How long one request and its response may take.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The paths that answer beyond loopback.
+const PUBLIC_PATHS: [&str; 2] = ["/metrics", "/healthz"];
+pub(crate) const ONLY_LOOPBACK: &str = "only /metrics and /healthz answer beyond loopback. ask on the station's host at 127.0.0.1, which --metrics 0.0.0.0:PORT includes";
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -74,29 +79,23 @@ impl Monitor {
     }
 
     async fn serve(self, pages: Arc<dyn Pages>) {
-        if !self.address.ip().is_loopback() {
-            tracing::warn!(
-                target: "tidings",
-                "anyone who can reach {} can read topic names, and the ids, names and addresses of nodes. restrict that port",
-                self.address
-            );
-        }
         let mut connections = JoinSet::new();
         loop {
             if connections.len() == MAX_CONNECTIONS {
                 connections.join_next().await;
             }
             match self.listener.accept().await {
-                Ok((stream, _)) => _ = connections.spawn(answer(stream, pages.clone())),
+                Ok((stream, from)) => _ = connections.spawn(answer(stream, from, pages.clone())),
                 Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
             }
         }
     }
 }
 
-async fn answer(stream: TcpStream, pages: Arc<dyn Pages>) {
-    let service =
-        service_fn(|request| std::future::ready(Ok::<_, Infallible>(route(&request, &*pages))));
+async fn answer(stream: TcpStream, from: SocketAddr, pages: Arc<dyn Pages>) {
+    let service = service_fn(|request| {
+        std::future::ready(Ok::<_, Infallible>(route(&request, from, &*pages)))
+    });
     let connection = http1::Builder::new()
         .keep_alive(false)
         .half_close(true)
@@ -106,8 +105,13 @@ async fn answer(stream: TcpStream, pages: Arc<dyn Pages>) {
     tokio::time::timeout(TIMEOUT, connection).await.ok();
 }
 
-fn route(request: &Request<Incoming>, pages: &dyn Pages) -> Response<String> {
+fn route(request: &Request<Incoming>, from: SocketAddr, pages: &dyn Pages) -> Response<String> {
+    // A listener on `[::]` sees 127.0.0.1 as a mapped address.
+    let is_local = from.ip().to_canonical().is_loopback();
     let (status, kind, body) = match *request.method() {
+        _ if !is_local && !PUBLIC_PATHS.contains(&request.uri().path()) => {
+            (StatusCode::FORBIDDEN, TEXT, format!("{ONLY_LOOPBACK}\n"))
+        }
         Method::GET | Method::HEAD => pages.page(request.uri()),
         _ => (StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n".into()),
     };

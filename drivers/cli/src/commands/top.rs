@@ -39,7 +39,7 @@ const MAX_RESPONSE: usize = 16 << 20;
 
 #[derive(Debug, Args)]
 pub(crate) struct TopArgs {
-    /// The station's --metrics address
+    /// The station's --metrics address, on loopback
     #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:7401", value_parser = parse::socket_address)]
     address: SocketAddr,
     /// Print one second's figures as text and exit; the default without a terminal
@@ -133,7 +133,10 @@ async fn fetch<T: DeserializeOwned>(address: SocketAddr, path: &str) -> Result<T
     answer
         .unwrap_or_else(|_| Err("no answer".into()))
         .map_err(|error| {
-            let next = "start the station with --metrics HOST:PORT, and name that address";
+            let next = match address.ip().to_canonical().is_loopback() {
+                true => "start the station with --metrics HOST:PORT, and name that address",
+                false => monitor::ONLY_LOOPBACK,
+            };
             Failure::new(
                 Exit::NoStation,
                 format!("cannot read http://{address}{path}: {error}. {next}"),

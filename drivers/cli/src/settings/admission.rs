@@ -2,7 +2,6 @@
 //! come from flags and from `[station]`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -22,17 +21,22 @@ pub(crate) struct AdmissionSettings {
     /// The folder for kept realms, and for records such as memberships and revocations
     #[arg(long, value_name = "DIR", value_parser = parse::path_flag())]
     pub(crate) data: Option<PathBuf>,
-    /// A realm and its key, as tidings realm create prints them; repeatable
+    /// A realm and its key, as tidings realm create prints them; repeatable; needs --data or a
+    /// backbone
     #[arg(long, value_name = "REALM=KEYID", value_parser = realm::parse_trust)]
     pub(crate) trust: Vec<(RealmId, KeyId)>,
     /// Who may subscribe and publish in a realm, or in all others: open, members, none, node:ID
-    /// or org:NAME; repeatable [default: open]
+    /// or org:NAME; repeatable; required beyond loopback and with --trusted-proxy [default: none
+    /// there, otherwise open]
     #[arg(long, value_name = "[REALM=]WHO", value_parser = parse_rule)]
     pub(crate) admit: Vec<Rule>,
     #[command(flatten)]
     pub(crate) permissions: PermissionSettings,
     #[command(flatten)]
     pub(crate) presence: PresenceSettings,
+    /// Whether a realm without a rule admits nobody. The station's `Deployment` decides that.
+    #[arg(skip)]
+    pub(super) is_closed_by_default: bool,
 }
 
 impl AdmissionSettings {
@@ -59,6 +63,7 @@ impl AdmissionSettings {
             admit: admit.unwrap_or_default(),
             permissions: PermissionSettings::read(section, context),
             presence: PresenceSettings::read(section, context),
+            is_closed_by_default: false,
         }
     }
 
@@ -120,6 +125,9 @@ impl AdmissionSettings {
     /// The rules that cover whole realms.
     pub(super) fn realm_rules(&self) -> AccessRules {
         let mut rules = AccessRules::default();
+        if self.closes_other_realms() {
+            rules = rules.admit_by_default(Admission::Nodes([].into()));
+        }
         for (realm, key) in &self.trust {
             rules = rules.trust(*realm, *key);
         }
@@ -166,7 +174,9 @@ impl AdmissionSettings {
         let nobody = Admission::Nodes([].into());
         self.permissions.filters().filter_map(move |(key, filter)| {
             let name = realm::name(None, filter);
-            (self.admission(name) == Some(&nobody)).then(|| {
+            let admitted = self.admission(name);
+            let is_closed = admitted.map_or(self.is_closed_by_default, |who| *who == nobody);
+            is_closed.then(|| {
                 let why = format!(
                     "{filter:?} is a rule for the realm {name:?}, which admits nobody. start the filter with the name of your realm"
                 );
@@ -187,7 +197,9 @@ impl AdmissionSettings {
 
     /// Whether any rule refuses anything.
     pub(crate) fn is_restrictive(&self) -> bool {
-        !self.permissions.is_empty() || self.admit.iter().any(|(_, who)| *who != Admission::Open)
+        self.closes_other_realms()
+            || !self.permissions.is_empty()
+            || self.admit.iter().any(|(_, who)| *who != Admission::Open)
     }
 
     /// The names of the realms that have a rule.
@@ -195,15 +207,9 @@ impl AdmissionSettings {
         self.admit.iter().filter_map(|(name, _)| name.as_deref())
     }
 
-    /// Whether other hosts can reach a realm that admits everybody.
-    pub(crate) fn is_exposed(&self, address: SocketAddr) -> bool {
-        !address.ip().to_canonical().is_loopback() && self.has_open_realms()
-    }
-
-    pub(crate) fn has_open_realms(&self) -> bool {
-        let mut rules = BTreeMap::from([(None, Admission::Open)]);
-        rules.extend(self.admit.iter().cloned());
-        rules.values().any(|who| *who == Admission::Open)
+    /// Whether the realms without a rule admit nobody, although no setting says so.
+    pub(crate) fn closes_other_realms(&self) -> bool {
+        self.is_closed_by_default && self.admit.iter().all(|(name, _)| name.is_some())
     }
 }
 
@@ -227,35 +233,4 @@ fn combine(rules: Vec<Rule>) -> Option<Vec<Rule>> {
         }
     }
     Some(combined.into_iter().collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_station_is_exposed_if_any_realm_is_open_beyond_loopback() {
-        for (rules, address, exposed) in [
-            ("", "127.0.0.1:1", false),
-            ("", "[::1]:1", false),
-            ("", "0.0.0.0:1", true),
-            ("demo=members", "0.0.0.0:1", true),
-            ("members demo=open", "[::]:1", true),
-            ("members", "0.0.0.0:1", false),
-            ("demo=members none", "0.0.0.0:1", false),
-        ] {
-            let admit = rules
-                .split_whitespace()
-                .map(|rule| parse_rule(rule).unwrap());
-            let settings = AdmissionSettings {
-                admit: admit.collect(),
-                ..Default::default()
-            };
-            assert_eq!(
-                settings.is_exposed(address.parse().unwrap()),
-                exposed,
-                "{rules} {address}"
-            );
-        }
-    }
 }

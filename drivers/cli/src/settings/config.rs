@@ -8,6 +8,7 @@ use std::path::Path;
 
 use tidings_common::files::NodeConfig;
 
+use super::deployment::Deployment;
 use super::prepared;
 use super::readers::report_error;
 use super::station::StationPart;
@@ -19,6 +20,7 @@ use crate::terminal::exit::Failure;
 pub(crate) struct Config {
     pub(crate) station: StationPart,
     pub(crate) node: NodeConfig,
+    has_station_table: bool,
 }
 
 impl Config {
@@ -28,6 +30,19 @@ impl Config {
             return Ok(Self::default());
         };
         Self::load(file).map_err(|faults| tomlfile::config_error(file, &faults).into())
+    }
+
+    /// Like `load_or_default`, for `tidings station`. A file without `[station]` is the wrong file
+    /// or has lost its rules, so it must not start a station with the defaults.
+    pub(crate) fn load_station(file: Option<&Path>) -> Result<Self, Failure> {
+        let config = Self::load_or_default(file)?;
+        match file {
+            Some(file) if !config.has_station_table => Err(Failure::usage(format!(
+                "cannot use {}: it has no [station] table. name the station's file, or add that table",
+                file.display()
+            ))),
+            _ => Ok(config),
+        }
     }
 
     /// Loads `file`, or returns every error in it.
@@ -43,9 +58,9 @@ impl Config {
         }
         prepared::parse(file, &text, |text| {
             tomlfile::parse(file, text, |top, context| {
-                let config = Self::read(file, top, context);
+                let mut config = Self::read(file, top, context);
                 if context.faults.is_empty() {
-                    report_error(context, "station.peers", config.station.start_conflict());
+                    check_start(&mut config.station, context);
                 }
                 config
             })
@@ -63,7 +78,11 @@ impl Config {
         let (station, file) = (StationPart::default(), file.to_owned());
         let (line, key) = (0, String::new());
         let node = NodeConfig::if_invitation(text)?;
-        let config = node.map(|node| Self { station, node });
+        let config = node.map(|node| Self {
+            station,
+            node,
+            has_station_table: false,
+        });
         Some(config.map_err(|what| {
             vec![Fault {
                 file,
@@ -79,11 +98,23 @@ impl Config {
         let mut config = Self::default();
         if let Some(section) = top.section("station", context) {
             config.station = StationPart::read(section, folder, context);
+            config.has_station_table = true;
         }
         if let Some(section) = top.section("node", context) {
             config.node = NodeConfig::read(section, folder, context);
         }
         config
+    }
+}
+
+/// Reports what prevents a start without flags. Flags can correct these faults, so a file that is
+/// being loaded may have them.
+fn check_start(station: &mut StationPart, context: &mut Context<'_>) {
+    report_error(context, "station.peers", station.start_conflict());
+    #[cfg(feature = "backbone")]
+    report_error(context, "station.backbone", station.backbone.fault());
+    for (key, why) in Deployment::planned(station).apply(&mut station.admission) {
+        context.report(&format!("station.{key}"), why);
     }
 }
 

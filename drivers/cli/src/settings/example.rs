@@ -8,9 +8,9 @@ pub(crate) const TEXT: &str = r#"# Settings of a tidings station and node. Every
 # Check a file with: tidings config check FILE
 
 [station]                              # tidings station --config FILE
-listen = "tcp://127.0.0.1:7400"        # this host only; use "tls://0.0.0.0:7400" on a network
+listen = "tcp://127.0.0.1:7400"        # this host only; on a network, use "tls://0.0.0.0:7400" and set admit
 #key = "station.key"                   # from tidings keygen; without it or keep, the node id changes on every start
-#metrics = "127.0.0.1:7401"            # serve /metrics, /healthz, /status and /members here, without authentication
+#metrics = "127.0.0.1:7401"            # serve /metrics and /healthz here, and /status and /members to loopback
 #websocket = "127.0.0.1:7402"          # also accept nodes over WebSocket here, for browsers
 websocket_origins = []                 # the sites whose pages may connect, as "https://example.com"
 trusted_proxies = []                   # IP addresses or networks whose X-Forwarded-For names a WebSocket's client
@@ -21,7 +21,7 @@ gateways = []                          # node ids that may forward publications 
 peers = []                             # all stations of the mesh, as "tls://NODEID@HOST:7400"; may include this one
 #mesh_name = "example"                 # peers with different names refuse each other
 interest_interval = "50ms"             # how long subscription changes are gathered for peers; at most 500ms
-#data = "data"                         # the folder for kept realms and records; without it a restart forgets records
+#data = "data"                         # the folder for kept realms and records; trust needs it, or a backbone
 keep = []                              # realms to store in that folder, as "REALM=7d", "REALM=forever", or "REALM" for at least 24h
 #keep_bytes = "4GiB"                   # the size at which a kept realm or a backbone's stream is full
 #keep_full = "refuse"                  # a full realm refuses publications; "evict" removes its oldest entries, as by default
@@ -31,7 +31,7 @@ keep_last = []                         # filters whose last values outlast the l
 extend_grants = false                  # tidings up: a member needs no new grant while it is a member
 slow_subscribers = "wait"              # in other realms, publishers wait for them; "skip" gives them a gap
 trust = []                             # realm keys, as "REALM=KEYID" from tidings realm create
-admit = []                             # "[REALM=]WHO" with open, members, none, node:ID or org:NAME; default: open
+admit = []                             # "[REALM=]WHO" with open, members, none, node:ID or org:NAME; required beyond loopback, where other realms admit nobody
 may_publish = []                       # "FILTER=WHO", also with own; a realm with such a rule refuses all other publications
 may_subscribe = []                     # "FILTER=WHO", also with own; a realm with such a rule refuses all other subscriptions
 presence = []                          # "[REALM=]WHO": the members that may ask who is connected; the realm's key always may
@@ -45,7 +45,7 @@ batch_signatures = false               # faster, but refuses subscribers that ca
 #replicas = 3                          # of new streams; default: 3 in a cluster, otherwise 1
 #domain = "hub"                        # the JetStream domain; default: that of the connected server
 #creds_file = "nats.creds"             # the login; use only one of these four kinds
-#token_file = "nats.token"
+#token_file = "nats.token"             # like a password, it needs TLS beyond loopback
 #nkey_file = "nats.nk"
 #user = "tidings"                      # with password_file
 #password_file = "nats.password"

@@ -2,7 +2,7 @@
 //! JetStream), its data folder, or only memory.
 //!
 //! It also creates a key for a station that needs the same id after a restart, and warns of access
-//! rules that have no effect or leave the station open to anyone.
+//! rules that have no effect.
 
 use std::path::{Path, PathBuf};
 
@@ -67,8 +67,8 @@ pub(crate) async fn start(
         false => Some(start_locally(settings, builder, opened, &mut records).await),
     };
     let station = started.transpose()?;
-    if let Some(station) = &station {
-        warn_of_rules(settings, station);
+    if station.is_some() {
+        warn_of_rules(settings);
     }
     Ok(station.map(|station| (station, records)))
 }
@@ -88,19 +88,14 @@ fn warn_of_left_secret(settings: &StationPart) {
     }
 }
 
-pub(crate) fn warn_of_rules(settings: &StationPart, station: &StationServer) {
+pub(crate) fn warn_of_rules(settings: &StationPart) {
     for (key, why) in settings.admission.idle_rules() {
         log(format_args!("warning: {key}: {why}"));
     }
-    let listeners = [Some(station.local_addr()), station.websocket_addr()];
-    let mut listeners = listeners.into_iter().flatten();
-    let exposed = listeners.find(|address| settings.admission.is_exposed(*address));
-    let is_proxied = !settings.websocket.proxies.is_empty() && station.websocket_addr().is_some();
-    let proxy = (is_proxied && settings.admission.has_open_realms()).then(|| "the proxy".into());
-    if let Some(address) = exposed.map(|address| address.to_string()).or(proxy) {
-        log(format_args!(
-            "warning: anyone who can reach {address} may subscribe and publish in the open realms. restrict them with --admit"
-        ));
+    if settings.admission.closes_other_realms() {
+        log(
+            "realms without a rule admit nobody, because other hosts can reach this station. --admit open would open them",
+        );
     }
 }
 
@@ -111,11 +106,7 @@ async fn start_locally(
     opened: Option<RecordStore>,
     health: &mut Option<RecordStoreHealth>,
 ) -> Result<StationServer, Failure> {
-    let admission = &settings.admission;
-    if admission.data.is_none() && !admission.trust.is_empty() {
-        log("warning: a restart forgets all members and revocations. keep them with --data DIR");
-    }
-    let started = match &admission.data {
+    let started = match &settings.admission.data {
         Some(folder) => {
             let records = opened
                 .map_or_else(|| RecordStore::open(folder), Ok)

@@ -1,6 +1,7 @@
 //! Logins and permissions, and a NATS that starts late.
 
 use std::fs;
+use std::net::TcpListener;
 use std::path::Path;
 
 use data_encoding::BASE64URL_NOPAD;
@@ -10,7 +11,7 @@ use serde_json::{Value, json};
 use crate::backbone::nats::Nats;
 use crate::backbone::settings::{SECRET, config, fails_at};
 use crate::backbone::watched::Watched;
-use crate::common::publish;
+use crate::common::{publish, run, stderr};
 
 /// Replaces the secret `right` of a configuration.
 fn set_secret(flag: &str, secret: &str) {
@@ -92,6 +93,52 @@ fn jwt(issuer: &KeyPair, subject: &KeyPair, kind: &str, mut claims: Value) -> St
     format!("{header}.{body}.{}", BASE64URL_NOPAD.encode(&signature))
 }
 
+fn creds(account: &KeyPair, user: &KeyPair, claims: Value) -> String {
+    format!(
+        "-----BEGIN NATS USER JWT-----\r\n{}\r\n------END NATS USER JWT------\n\nKeep this private.\n\n\
+         -----BEGIN USER NKEY SEED-----\n{}\n------END USER NKEY SEED------\n",
+        jwt(account, user, "user", claims),
+        user.seed().unwrap(),
+    )
+}
+
+#[test]
+fn a_login_that_can_be_replayed_needs_tls_beyond_loopback() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    listener.set_nonblocking(true).unwrap();
+    let port = listener.local_addr().unwrap().port();
+    // 0.0.0.0 is no loopback address, but a station that dialled it would reach the listener.
+    let (local, remote) = (format!("127.0.0.1:{port}"), format!("0.0.0.0:{port}"));
+    let (account, user) = (KeyPair::new_account(), KeyPair::new_user());
+    let [bearer, signing] =
+        [true, false].map(|is| creds(&account, &user, json!({"bearer_token": is})));
+    for (key, secret, is_replayable) in [
+        ("user = 'me'\npassword_file", SECRET, true),
+        ("token_file", SECRET, true),
+        ("creds_file", &bearer, true),
+        ("creds_file", &signing, false),
+        ("nkey_file", &user.seed().unwrap(), false),
+    ] {
+        for (servers, is_exposed) in [
+            (format!("'nats://{remote}'"), true),
+            (format!("'nats://{local}', '{remote}'"), true),
+            (format!("'nats://{remote}', 'tls://{local}'"), false),
+            (format!("'{local}', 'localhost:1', '[::1]:1'"), false),
+        ] {
+            let flag = config(&format!("servers = [{servers}]\n{key} = 'right'"));
+            set_secret(&flag, secret);
+            let check = run(&["config", "check", flag.trim_start_matches("--config=")]);
+            let (log, is_refused) = (stderr(&check), is_replayable && is_exposed);
+            assert_eq!(check.status.success(), !is_refused, "{key} {servers} {log}");
+            if is_refused {
+                assert!(log.contains("as tls://HOST:PORT"), "{log}");
+                fails_at(&format!("nats://{remote}"), &[&flag], "needs TLS");
+            }
+        }
+    }
+    assert!(listener.accept().is_err());
+}
+
 #[test]
 fn a_creds_file_logs_in() {
     let (operator, user) = (KeyPair::new_operator(), KeyPair::new_user());
@@ -117,17 +164,7 @@ fn a_creds_file_logs_in() {
         return;
     };
     let flag = config("creds_file = 'right'");
-    let creds = format!(
-        "-----BEGIN NATS USER JWT-----\r\n{}\r\n------END NATS USER JWT------\n\nKeep this private.\n\n\
-         -----BEGIN USER NKEY SEED-----\n{}\n------END USER NKEY SEED------\n",
-        jwt(
-            &account,
-            &user,
-            "user",
-            json!({"subs": -1, "data": -1, "payload": -1})
-        ),
-        user.seed().unwrap(),
-    );
-    set_secret(&flag, &creds);
+    let claims = json!({"subs": -1, "data": -1, "payload": -1});
+    set_secret(&flag, &creds(&account, &user, claims));
     assert_eq!(publish(&nats.station(&[&flag]), &[], "hello").0, 0);
 }

@@ -12,7 +12,7 @@ fn a_reload_changes_the_rules_and_refuses_peers() {
         return;
     };
     let file = folder("reload").join("station.toml");
-    fs::write(&file, "").unwrap();
+    fs::write(&file, "[station]").unwrap();
     let config = format!("--config={}", file.display());
     let station = Watched::start(&nats.url(), &[&config, "--reload"]);
     let reload = |keys: &str| {

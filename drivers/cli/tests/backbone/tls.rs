@@ -17,6 +17,7 @@ use crate::backbone::watched::Watched;
 use crate::common::{TIMEOUT, folder, publish, wait_until};
 
 const BY_ADDRESS: &str = "IP:127.0.0.1";
+const PASSWORD: &str = "user = 'me'\npassword_file = 'right'";
 const NO_FAILOVER: &str = "cannot fail over";
 
 /// A self-signed certificate and its key.
@@ -167,8 +168,19 @@ fn a_server_that_the_greeting_announces_gets_no_login_without_tls() {
     let Some(certificate) = Certificate::new(BY_ADDRESS) else {
         return;
     };
+    let flag = certificate.trusted(PASSWORD);
+    assert_announced_gets_no_password("tls", &certificate.server(""), &flag);
+}
+
+#[test]
+fn a_password_for_loopback_goes_to_no_announced_server() {
+    assert_announced_gets_no_password("nats", "", &config(PASSWORD));
+}
+
+/// Stops the only listed server, after its greeting has announced one without TLS.
+fn assert_announced_gets_no_password(scheme: &str, settings: &str, flag: &str) {
     let login = format!("authorization {{ user: me, password: {SECRET}, timeout: 60 }}");
-    let Some(mut nats) = Nats::start(&format!("{login}\n{}", certificate.server(""))) else {
+    let Some(mut nats) = Nats::start(&format!("{login}\n{settings}")) else {
         return;
     };
     // Each attempt to reconnect reports the first bytes that it has sent, if any.
@@ -186,8 +198,7 @@ fn a_server_that_the_greeting_announces_gets_no_login_without_tls() {
         Ok(server) => relay(station, server, &urls),
         Err(_) => refused.send(String::new()).ok(),
     });
-    let flag = certificate.trusted("user = 'me'\npassword_file = 'right'");
-    let _station = Watched::start(&format!("tls://{listed}"), &[&flag]);
+    let _station = Watched::start(&format!("{scheme}://{listed}"), &[flag]);
     nats.kill();
     // The station tries every server that it knows before it repeats one.
     for _ in 0..5 {

@@ -200,7 +200,7 @@ fn a_revocation_at_one_station_locks_the_member_out_of_the_other() {
 #[ignore = "slow"]
 fn facts_refused_between_two_memberships_are_reported_as_skipped() {
     let realm = Realm::new();
-    let (site, (_station, at)) = (&realm.site, realm.station(""));
+    let (site, (_station, at)) = (&realm.site, realm.station("--data data"));
     let bob = site.keygen("bob.key");
     site.write(
         "node.toml",
@@ -316,7 +316,7 @@ fn an_unattended_renewal_survives_a_failed_round() {
 #[test]
 fn mistakes_name_the_next_step_and_issue_nothing() {
     let realm = Realm::new();
-    let (_station, at) = realm.station("");
+    let (_station, at) = realm.station("--data data");
     realm.run(0, "org create acme acme.key --realm demo");
     realm.site.write("sources", "");
     for (code, line, message) in [

@@ -1,7 +1,7 @@
 //! Setting up and operating a mesh.
 
 mod copies;
-mod reload;
+pub(crate) mod reload;
 
 use std::net::TcpListener;
 

@@ -1,5 +1,6 @@
 //! A setting that cannot do what it says is refused.
 
+mod deployment;
 mod permissions;
 
 use crate::daily_use::site::Site;

@@ -15,7 +15,7 @@ fn start(site: &Site, line: &str) -> Process {
 #[test]
 fn a_hangup_reloads_a_station_that_asks_for_it_even_under_nohup() {
     let site = Site::new();
-    site.write("t.toml", "");
+    site.write("t.toml", "[station]");
     for action in ["default", "ignore"] {
         let line = "station --listen 127.0.0.1:0 --config t.toml --reload";
         let station = site.shell(&format!("env --{action}-signal=HUP \"$T\" {line}"));

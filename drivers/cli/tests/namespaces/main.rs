@@ -3,7 +3,8 @@
 //! Each driver provides a station, a publisher and a subscriber. The test confirms that each fault
 //! takes effect, and waits for full recovery before the next one. At the end, each subscriber's
 //! ledger must balance. A second test, in `mesh`, partitions a mesh of stations. Those in
-//! `untrusted` run a private realm through a station that has none of its keys.
+//! `untrusted` run a private realm through a station that has none of its keys. The one in
+//! `exposure` checks what a station gives to another host.
 //!
 //! The test needs Linux, root and iproute2, and is skipped otherwise. It is slow, so it runs only
 //! with `--ignored` or `--include-ignored`.
@@ -14,6 +15,7 @@ mod audit;
 mod balance;
 #[path = "../common/mod.rs"]
 mod common;
+mod exposure;
 mod mesh;
 mod mio;
 #[path = "../../src/commands/subscribe/missing.rs"]
@@ -44,7 +46,12 @@ use party::{Driver, Pace, Reader, Station, Writer};
 /// A test's name, its namespaces and its function.
 type Test = (&'static str, &'static [&'static str], fn(&Net));
 
-const TESTS: [Test; 5] = [
+const TESTS: [Test; 6] = [
+    (
+        "exposure::another_host_gets_only_the_opened_realms_and_the_pages_without_names",
+        &exposure::HOSTS,
+        exposure::another_host_gets_only_the_opened_realms_and_the_pages_without_names,
+    ),
     (
         "every_trouble_of_a_network_is_on_the_ledger",
         &PARTIES,

@@ -151,7 +151,7 @@ fn configure(root: &Path, ring: u64) -> Vec<String> {
     let peers: Vec<_> = peers.collect();
     let config = format!(
         "[station]\nlisten = 'tls://0.0.0.0:7400'\nmesh_name = 'test'\npeers = {peers:?}\n\
-         probe_every = '{}'\nlimits.peer_ring_items = {ring}\n",
+         admit = ['open']\nprobe_every = '{}'\nlimits.peer_ring_items = {ring}\n",
         party::PROBE
     );
     fs::write(root.join("mesh.toml"), config).unwrap();

@@ -71,7 +71,7 @@ impl Station {
             Driver::Tokio => {
                 let mut station = net.within(name, command());
                 station.args(["station", "--probe", PROBE, "--listen", &listen]);
-                station.arg("--key").arg(key);
+                station.args(["--admit", "open", "--key"]).arg(key);
                 station
             }
             Driver::Mio => {

@@ -90,7 +90,7 @@ describe("behind nginx", { concurrency: 2 }, () => {
     const [folder, port] = [scratch(t), await freePort()];
     const limits = "links_per_address = 2\nhandshakes_per_address = 2\nbound_loopback = true";
     writeFileSync(join(folder, "station.toml"), `[station.connection_limits]\n${limits}\n`);
-    const flags = ["--config", "station.toml", "--trusted-proxy", "127.0.0.1"];
+    const flags = ["--config", "station.toml", "--trusted-proxy", "127.0.0.1", "--admit", "open"];
     const server = await station(t, { folder, flags });
     const ca = await nginx(t, port, server.webSocketPort);
     const statuses = [];

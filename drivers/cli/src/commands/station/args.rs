@@ -13,6 +13,7 @@ use crate::commands::monitor::RenewalMetrics;
 use crate::settings::admission::AdmissionSettings;
 use crate::settings::backbone::{BackboneSettings, Host};
 use crate::settings::config::Config;
+use crate::settings::deployment::Deployment;
 use crate::settings::keep::KeepSettings;
 use crate::settings::station::StationPart;
 use crate::settings::websocket::WebSocketSettings;
@@ -57,7 +58,7 @@ pub(crate) struct StationArgs {
     #[arg(long)]
     pub(crate) alone: bool,
     /// Serve /metrics, /healthz, /status and /members over HTTP, without authentication, such as on
-    /// 127.0.0.1:7401
+    /// 127.0.0.1:7401; the last two answer only loopback
     #[arg(long, value_name = "HOST:PORT", value_parser = parse::socket_address)]
     metrics: Option<SocketAddr>,
     #[command(flatten)]
@@ -95,7 +96,12 @@ impl StationArgs {
                 "cannot use --reload: there is no file to read. add --config FILE",
             ));
         }
-        let mut settings = Config::load_or_default(self.config.as_deref())?.station;
+        let config = match self.private_realm {
+            // `check_private` says how to repair an emptied file of `up`.
+            Some(_) => Config::load_or_default(self.config.as_deref())?,
+            None => Config::load_station(self.config.as_deref())?,
+        };
+        let mut settings = config.station;
         if self.alone {
             drill::release_ports(&mut settings);
             drill::use_download(&mut settings, self.config.as_deref());
@@ -139,6 +145,10 @@ impl StationArgs {
             let checked = settings.admission.check_private(name);
             checked.map_err(|why| Failure::usage(format!("cannot serve realm {name:?}: {why}")))?;
         }
-        Ok(settings)
+        let deployment = Deployment::planned(&settings).for_drill(self.alone);
+        match deployment.apply(&mut settings.admission).into_iter().next() {
+            Some((_, why)) => Err(Failure::usage(why)),
+            None => Ok(settings),
+        }
     }
 }

@@ -12,6 +12,7 @@ use tidings_tokio::StationServer;
 use tracing::Level;
 
 use super::StationArgs;
+use crate::settings::deployment::Deployment;
 use crate::settings::restart;
 use crate::settings::station::StationPart;
 use crate::startup::station::{NO_MESH_KEY, warn_of_rules};
@@ -31,8 +32,8 @@ pub(super) struct Reloader {
 impl Reloader {
     /// Reads the file, applies it and logs the result. Returns the settings if they are valid.
     pub(super) fn reload(&self, station: &StationServer) -> Option<StationPart> {
-        let result = self.args.clone().into_settings().and_then(|settings| {
-            self.apply(station, &settings)?;
+        let result = self.args.clone().into_settings().and_then(|mut settings| {
+            self.apply(station, &mut settings)?;
             Ok(settings)
         });
         let log_failure = |failure: &Failure| {
@@ -42,7 +43,17 @@ impl Reloader {
         result.inspect_err(log_failure).ok()
     }
 
-    fn apply(&self, station: &StationServer, settings: &StationPart) -> Result<(), Failure> {
+    fn apply(&self, station: &StationServer, settings: &mut StationPart) -> Result<(), Failure> {
+        // The station keeps its listeners and its stores, whatever the file now says about them.
+        let running = Deployment::running(station.local_addr(), &self.initial);
+        let mistakes = running
+            .for_drill(self.args.alone)
+            .apply(&mut settings.admission);
+        if let Some((_, why)) = mistakes.first() {
+            return Err(Failure::usage(format!(
+                "{why}. a new address or data folder needs a restart"
+            )));
+        }
         let rules = settings.admission.rules();
         let peers = self.check(station, &settings.peers, &rules)?;
         let withdrawn = station
@@ -50,7 +61,7 @@ impl Reloader {
             .with(|station, now| station.set_rules(now, rules))
             .map_err(|error| Failure::usage(error.to_string()))?;
         let (added, removed) = replace_peers(station, &peers);
-        warn_of_rules(settings, station);
+        warn_of_rules(settings);
         let keys = restart::changed_keys(&self.initial, settings);
         if !keys.is_empty() {
             let message = format!("restart the station to apply {}", keys.join(", "));

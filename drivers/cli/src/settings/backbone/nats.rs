@@ -4,6 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
+use tidings::RealmId;
 use tidings_common::formats::secret;
 use tidings_nats::{Backbone, BackboneError, Credentials};
 
@@ -99,11 +100,17 @@ impl BackboneSettings {
         };
         table.end(context);
         // Flags may supply the servers and the realms.
-        if !settings.servers.is_empty() && !settings.realms.is_empty() {
-            let checked = settings.build().and_then(|backbone| backbone.check());
-            report_error(context, &station.key("backbone"), checked.err());
+        if !settings.realms.is_empty() {
+            report_error(context, &station.key("backbone"), settings.fault());
         }
         settings
+    }
+
+    /// Why no station can join the listed servers with these settings, whatever its realms are.
+    pub(crate) fn fault(&self) -> Option<BackboneError> {
+        let check = |backbone: Backbone| backbone.realm(RealmId::of_name("any")).check();
+        let checked = (!self.servers.is_empty()).then(|| self.build().and_then(check));
+        checked?.err()
     }
 
     /// The result is not checked, because kept realms are added later.

@@ -12,7 +12,7 @@ use crate::daily_use::site::{Process, Site};
 
 /// Rewrites the station's file, and waits for the result of its reload.
 #[track_caller]
-fn reload(site: &Site, station: &Process, (file, keys): (&str, &str)) -> String {
+pub(crate) fn reload(site: &Site, station: &Process, (file, keys): (&str, &str)) -> String {
     site.write(file, format!("[station]\n{keys}"));
     let before = station.err().len();
     station.running.signal("-HUP");
@@ -25,10 +25,10 @@ fn reload(site: &Site, station: &Process, (file, keys): (&str, &str)) -> String 
     news()
 }
 
-/// Starts a station with the key `NAME.key` and the empty file `NAME.toml`.
+/// Starts a station with the key `NAME.key` and no settings in `NAME.toml`.
 fn reloading(site: &Site, name: &str) -> (Process, String) {
     site.keygen(&format!("{name}.key"));
-    site.write(&format!("{name}.toml"), "");
+    site.write(&format!("{name}.toml"), "[station]");
     let flags = format!("--key {name}.key --config {name}.toml --reload --mesh-name demo");
     station(site, &flags)
 }
@@ -135,7 +135,7 @@ fn a_mesh_grows_and_shrinks_under_load_and_loses_no_line() {
 #[test]
 fn a_reload_withdraws_what_is_no_longer_allowed() {
     let site = Site::new();
-    site.write("t.toml", "");
+    site.write("t.toml", "[station]");
     let (site, station, _) = monitored_at(site, "--config t.toml --reload");
     let [news, pay] = ["news", "pay"].map(|name| {
         site.start(&format!("sub demo/{name} --from open --count 1 AT"))
