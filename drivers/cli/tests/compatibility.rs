@@ -1,8 +1,11 @@
-//! Files from the release at commit 8aa17a3 must open in every later version.
+//! The stored data of every release must open whole in every later version.
 //!
-//! That release's command wrote the files in `v1/`, except `sources.toml`, which it only reads. The
-//! expected values are the ones it printed. Never regenerate these files. Their keys are public
-//! test data. `scripts/compatibility` also runs the released command against this one.
+//! Never regenerate these files. Their keys are public test data. A test whose files expire sets
+//! its clock back. `scripts/compatibility` also runs the previous release against this version, and
+//! the images of flash are in `drivers/embedded/tests/store`.
+//!
+//! Release 0.1.0 wrote the files in `v1/`, except `sources.toml`, which it only reads. The expected
+//! values are the ones it printed.
 //!
 //! `records-v1/` holds the first formats for membership. `NODE` was admitted there and then
 //! revoked.
@@ -73,12 +76,34 @@
 //! `backup-v1/` holds the backup of a host on a backbone. Its facts are sealed.
 //!
 //! `relay-v1/` holds the folder of an untrusted station, which admits only members.
+//!
+//! `up-v2/` holds a whole folder of 0.1.3, which has neither terms nor a secret, and the folders of
+//! its members. `alice` published 1 to 20, and `bob` has read five. `former` was revoked, and the
+//! distributor's list has `removed`.
+//!
+//! `large-positions-v1/` holds two compressed positions with one sequence on each topic. Release
+//! 0.1.3 saved 4,097 without their expiries. Release 0.1.4 read 8,193, and forgot 513 of them.
+//!
+//! `stream-v1/` holds a stream of layout 1 from 0.1.3, with its heartbeats, as NATS 2.9 has stored
+//! it. `NODE` published 1 to 20, and the position is after the fifth. `batches-v1/` holds the same
+//! from 0.1.4, with batch signatures and 1 to 40.
+//!
+//! `record-streams-v1/` holds the settings and the messages of the record streams of 0.1.3. NATS
+//! would remove them from its own files as they expire. `NODE` is a member and a delegate of
+//! `acme`, and `former.key` was revoked. `record-streams-v2/` holds the same from 0.1.4, with terms.
+//!
+//! `save-v1/` holds a log with 1 to 20, and the save that a failed upload of 0.1.6 has left after
+//! it deleted the stream. Only the save has the fact `later`.
+//!
+//! `proofs-v1/` holds a realm of 0.1.9 with tallies. `former` published one fact and was revoked,
+//! and `pump` published 1 to 20 through its outbox. The position of `desk` has their proofs, and
+//! `saved.keys` has the term of `former`. The `inviter` has signed a `pass` for `demo/acme/a`.
 #![cfg(unix)]
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -237,6 +262,38 @@ fn a_position_file_with_packed_lanes_keeps_opening() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_large_position_keeps_its_sequences_and_the_span_of_the_forgotten_ones() {
+    let files = Files::of("large-positions-v1");
+    for (name, sequences, has_forgotten) in [("undated", 4097, false), ("forgetting", 7680, true)] {
+        let path = files.path(name);
+        let unpacked = Command::new("gunzip").arg(format!("{path}.gz")).status();
+        assert!(unpacked.unwrap().success());
+        let load = || {
+            let file = CheckpointFile::open(&path, RealmId::of_name("demo"), "demo/**").unwrap();
+            Positions::decode(file.checkpoint().unwrap()).unwrap()
+        };
+        let released = load();
+        assert_eq!(released.lanes().len(), sequences);
+        assert_eq!(released.evicted().is_some(), has_forgotten);
+        assert_eq!(released.expiries().is_some(), has_forgotten);
+
+        let data = files.path(&format!("{name}-data"));
+        let station = Station::start(&["--data", &data, "--keep", "demo"]);
+        let at = format!("--station={}", station.address);
+        assert!(run(&["pub", "demo/new", "-m", "new", &at]).status.success());
+        let sub = ["sub", "demo/**", "--from=open", "--until-now", &at];
+        let resumed = run(&[&sub[..], &["--resume", &path]].concat());
+        assert_eq!(stdout(&resumed), "new\n", "{}", stderr(&resumed));
+        let saved = load();
+        let earlier = saved.lanes().iter().filter(|it| &*it.topic != "demo/new");
+        assert!(earlier.eq(released.lanes()), "{name}");
+        assert_eq!(saved.lanes().len(), sequences + 1);
+        assert_eq!(saved.evicted(), released.evicted());
+    }
+}
+
+#[test]
 fn an_endpoints_position_keeps_its_filter_and_is_saved_to_a_file_in_the_released_format() {
     let (realm, files) = (RealmId::of_name("demo"), Files::of("positions-v2"));
     let wrapped = fs::read(Files::of("positions-v3").path("position")).unwrap();
@@ -303,7 +360,8 @@ fn an_issuers_list_keeps_its_grants() {
 #[test]
 fn an_issuers_list_keeps_the_latest_date_of_a_record() {
     let trust = format!("demo={REALM_KEY}");
-    let (files, station) = (Files::of("latest-v1"), Station::start(&["--trust", &trust]));
+    let files = Files::of("latest-v1");
+    let station = Station::start(&["--trust", &trust, "--data", &files.path("data")]);
     let (key, at) = (files.path("realm.key"), &station.address);
     // By its own date, the record is too old to be renewed.
     let renewed = run(&["record", "renew", &key, "--station", at]);
@@ -481,21 +539,69 @@ fn a_prepared_folder_keeps_its_untrusted_station_and_the_flags_of_its_last_start
     assert_eq!(read("relay/station.toml"), given);
 }
 
-#[test]
-fn a_stream_of_layout_2_keeps_its_uploaded_and_its_appended_entries() {
-    let Some(mut nats) = Nats::start("") else {
-        return;
-    };
+/// Starts NATS with the files of a log stream.
+fn nats_with(stream: &str) -> Option<Nats> {
+    let mut nats = Nats::start("")?;
     nats.restart(|folder| {
         let streams = folder.join("store/jetstream/$G/streams");
-        copy_set("stream-v2", &streams.join(log_stream()));
+        copy_set(stream, &streams.join(log_stream()));
     });
-    let station = nats.station(&["--keep", "demo=forever"]);
+    Some(nats)
+}
+
+/// Asserts the exit code of a reader of `NODE`'s stored facts, and returns them.
+#[track_caller]
+fn replay(station: &Station, start: &str, code: i32) -> String {
     let (from, at) = (format!("--from={NODE}"), &station.address);
-    let sub = ["sub", "demo/a", &from, "--since=start", "--until-now"];
-    let replay = run(&[&sub[..], &["--station", at]].concat());
-    assert!(replay.status.success(), "{}", stderr(&replay));
-    assert_eq!(stdout(&replay), numbers(1, 22));
+    let output = run(&[
+        "sub",
+        "demo/a",
+        &from,
+        start,
+        "--until-now",
+        "--station",
+        at,
+    ]);
+    assert_eq!(output.status.code(), Some(code), "{}", stderr(&output));
+    stdout(&output)
+}
+
+#[test]
+fn a_stream_of_layout_1_keeps_its_entries_and_its_readers_positions() {
+    let batches = &["--backbone-batch-signatures"][..];
+    for (set, flags, end) in [("stream-v1", &[][..], 21), ("batches-v1", batches, 41)] {
+        let Some(nats) = nats_with(&format!("{set}/stream")) else {
+            return;
+        };
+        let station = nats.station(&[&["--keep", "demo=forever"], flags].concat());
+        assert_eq!(replay(&station, "--since=start", 0), numbers(1, end));
+        let resume = format!("--resume={}", Files::of(set).path("positions"));
+        assert_eq!(replay(&station, &resume, 0), numbers(6, end));
+    }
+}
+
+#[test]
+fn a_stream_of_layout_2_keeps_its_uploaded_and_its_appended_entries() {
+    let Some(nats) = nats_with("stream-v2") else {
+        return;
+    };
+    let station = nats.station(&["--keep", "demo=forever"]);
+    assert_eq!(replay(&station, "--since=start", 0), numbers(1, 22));
+}
+
+#[test]
+fn an_upload_includes_the_save_of_a_failed_one() {
+    let Some(nats) = Nats::start("") else {
+        return;
+    };
+    let (folder, url) = (Files::of("save-v1").path(""), nats.url());
+    let backbone = ["--backbone", &url, "--backbone-realm", "demo"];
+    let uploaded = run(&[&["data", "upload", &folder][..], &backbone].concat());
+    assert!(uploaded.status.success(), "{}", stderr(&uploaded));
+    let station = nats.station(&["--keep", "demo=forever"]);
+    // A gap stands between the log and the save.
+    let all = replay(&station, "--since=start", 1);
+    assert_eq!(all, numbers(1, 21) + "later\n");
 }
 
 #[test]
@@ -621,17 +727,23 @@ fn an_outbox_with_small_pages_delivers_its_facts() {
 /// These sets have memberships, which expire, so the tests set the clock back.
 #[cfg(target_os = "linux")]
 mod with_members {
-    use super::copy_set;
+    use serde_json::Value;
+
+    use super::{NODE, copy_set};
+    use crate::backbone::nats::Nats;
     use crate::common::numbers;
     use crate::common::raw_publisher::wall;
-    use crate::daily_use::site::Site;
+    use crate::daily_use::site::{Process, Site};
 
-    /// A site with `NODE`'s key and this set. Its clock begins an hour after the set was written.
+    /// A site with `NODE`'s key and this set. Its clock begins soon after the set was written.
     fn site_with(set: &str) -> Option<Site> {
-        const WRITTEN_AT_SECONDS: i64 = 1_798_778_392;
+        let unix_seconds = match set {
+            "relay-v1" | "backup-v1" => 1_798_781_992,
+            _ => 1_764_000_120,
+        };
         let site = Site::shifted()?;
         let now = i64::try_from(wall() / 1000).unwrap();
-        site.shift(&format!("{:+}", WRITTEN_AT_SECONDS + 3600 - now));
+        site.shift(&format!("{:+}", unix_seconds - now));
         copy_set("v1", &site.folder);
         copy_set(set, &site.folder.join(set));
         Some(site)
@@ -668,5 +780,138 @@ mod with_members {
         let replay = "sub demo/acme/a --config carol/node.toml --from invited --since start";
         let replay = site.start(&format!("{replay} --until-now")).exits(0);
         assert_eq!(replay.out(), numbers(1, 21));
+    }
+
+    /// Runs the folder `team` of a set, and points these files to its port.
+    fn start_team(site: &Site, set: &str, files: &[&str]) -> Process {
+        for file in [&["team/station.toml", "team/operator.toml"], files].concat() {
+            let (file, port) = (format!("{set}/{file}"), format!(":{}", site.port()));
+            site.write(&file, site.read(&file).replace(":7400", &port));
+        }
+        site.start(&format!("up {set}/team")).awaits("is ready")
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn a_folder_without_terms_keeps_its_sealed_history_and_whom_it_refuses() {
+        let Some(site) = site_with("up-v2") else {
+            return;
+        };
+        let files = ["alice", "bob", "former", "removed"].map(|name| format!("{name}/node.toml"));
+        let _up = start_team(&site, "up-v2", &files.each_ref().map(String::as_str));
+        let member = |name| format!("demo/acme/a --config up-v2/{name}/node.toml");
+        site.start(&format!("pub {} -m 21", member("alice")))
+            .exits(0);
+        let sub = format!("sub {} --from members --until-now", member("bob"));
+        for (start, first) in [("--since start", 1), ("--resume up-v2/bob/position", 6)] {
+            let replay = site.start(&format!("{sub} {start}")).exits(0);
+            assert_eq!(replay.out(), numbers(first, 22));
+        }
+        for name in ["former", "removed"] {
+            site.start(&format!("pub {} -m no --wait 1s", member(name)))
+                .exits(4);
+        }
+    }
+
+    #[tokio::test]
+    #[ignore = "slow"]
+    async fn record_streams_keep_their_members_their_revocations_and_their_terms() {
+        for (set, has_terms) in [("record-streams-v1", false), ("record-streams-v2", true)] {
+            let (Some(site), Some(nats)) = (site_with(set), Nats::start("")) else {
+                return;
+            };
+            let frozen: Value = site.read(&format!("{set}/streams.json")).parse().unwrap();
+            create_streams(&nats, &frozen["streams"]).await;
+            let trust = format!("--trust {}", frozen["trust"].as_str().unwrap());
+            let backbone = format!(
+                "--backbone {} --backbone-realm demo --keep demo",
+                nats.url()
+            );
+            let station = format!("station --listen tcp://127.0.0.1:PORT {backbone} {trust}");
+            let _station = site.start(&station).awaits("listening on");
+
+            let at = format!("{trust} --station tcp://127.0.0.1:PORT");
+            let find = |subject: &str| site.start(&format!("record find {subject} {at}"));
+            for subject in [NODE, "org:acme", &format!("org:acme --delegate {NODE}")] {
+                find(subject).exits(0);
+            }
+            let former = site.start(&format!("id {set}/former.key")).exits(0).out();
+            find(&former).exits(4).logged("withdrawn");
+
+            site.write("node.key.epoch", "0\n");
+            site.start(&format!("pub demo/a -m a --key node.key {at}"))
+                .exits(0);
+            let export = "sub demo/a --from invited --since start --until-now --json --signed";
+            let export = site.start(&format!("{export} {at}")).exits(0).out();
+            assert_eq!(export.contains(r#""notice":"term""#), has_terms, "{export}");
+        }
+    }
+
+    async fn create_streams(nats: &Nats, streams: &Value) {
+        let jetstream = nats.jetstream().await;
+        for stream in streams.as_array().unwrap() {
+            let config = &stream["config"];
+            let create = format!("STREAM.CREATE.{}", config["name"].as_str().unwrap());
+            let answer: Value = jetstream.request(create, config).await.unwrap();
+            assert!(answer.get("error").is_none(), "{answer}");
+            for hex in stream["messages"].as_array().unwrap() {
+                let subject = config["subjects"][0].as_str().unwrap().to_owned();
+                let message = base16ct::lower::decode_vec(hex.as_str().unwrap()).unwrap();
+                let stored = jetstream.publish(subject, message.into()).await.unwrap();
+                stored.await.unwrap();
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn an_outbox_continues_its_tallies_and_a_position_its_proofs() {
+        let Some(site) = site_with("proofs-v1") else {
+            return;
+        };
+        let _up = start_team(&site, "proofs-v1", &["pump/node.toml", "desk/node.toml"]);
+        // Only the outbox has the interval of the tallies.
+        let pump = "--config proofs-v1/pump/node.toml --outbox proofs-v1/pump/outbox";
+        site.start(&format!("pub demo/acme/a -m 21 {pump}"))
+            .exits(0);
+        let desk = "--config proofs-v1/desk/node.toml --resume proofs-v1/desk/position";
+        let sub = format!("sub demo/acme/** {desk} --from invited --until-now --complete");
+        assert_eq!(site.start(&sub).exits(0).out(), "21\n");
+    }
+
+    #[test]
+    fn an_export_keeps_its_tallies_and_its_saved_keys_their_terms() {
+        const TRUST: &str = "demo=d1b9f063b74f2b551b30c0c61f6d376bb2614cb73b309fe83513ffdb160d070c";
+        const FORMER: &str = "421794a0a0f3ed47a3812c0fb3b09b5afd52007bac8a7d872eebe104df690641";
+        let Some(site) = site_with("proofs-v1") else {
+            return;
+        };
+        let offline = format!("--keys proofs-v1/saved.keys --trust {TRUST} --from invited");
+        let verify = format!("verify proofs-v1/export {offline} --complete --require {FORMER}");
+        let report = site.start(&verify).exits(0).out();
+        assert!(report.contains("verified 21,"), "{report}");
+        // Only a reader that does not take the term for a comment notices this change.
+        let keys = site.read("proofs-v1/saved.keys");
+        site.write("proofs-v1/saved.keys", keys.replace("#term 1", "#term 2"));
+        site.start(&verify).exits(2).logged("is damaged");
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn a_pass_keeps_its_filter_and_its_inviter_signs_further_ones() {
+        let Some(site) = site_with("proofs-v1") else {
+            return;
+        };
+        let _up = start_team(&site, "proofs-v1", &["inviter", "pass"]);
+        let page = site.start("id proofs-v1/page.key").exits(0).out();
+        let invite = format!("invite proofs-v1/inviter --id {page} --read demo/acme/a");
+        site.write("new-pass", site.start(&invite).exits(0).out());
+        for pass in ["proofs-v1/pass", "new-pass"] {
+            let flags = format!("--config {pass} --key proofs-v1/page.key --from invited");
+            let replay = format!("sub demo/acme/a {flags} --since start --until-now");
+            assert_eq!(site.start(&replay).exits(0).out().lines().count(), 21);
+            site.start(&format!("sub demo/acme/b {flags}"))
+                .awaits("not_permitted");
+        }
     }
 }

@@ -1,4 +1,5 @@
-//! Flash that release 0.1.8 has written, with its outbox and the store of its example `logger`.
+//! Flash that releases have written: 0.1.8 with the store of its example `logger`, and 0.1.9 with
+//! this crate's store.
 //!
 //! The images must never change. Each has three pages of queue and two of map, of 4096 bytes with
 //! words of 4. The device was that of `Device::open_site`, and its readings count from 1.
@@ -22,6 +23,9 @@ const LONG_READINGS: &[u8] = include_bytes!("images/0.1.8-long-readings.bin");
 /// A `max_len` of 768. An update went from 4 to 16 slots while readings 1 to 20 were waiting. The
 /// map filled up before any was removed, and stayed full for 20 minutes after a rollback.
 const ROLLED_BACK: &[u8] = include_bytes!("images/0.1.8-rolled-back.bin");
+/// Four slots and a `max_len` of 768, with the flag that says that these sizes fit. Readings 1 to
+/// 10 were sent, and 11 to 30 were stored during an outage.
+const FLAGGED: &[u8] = include_bytes!("images/0.1.9-backlog.bin");
 
 /// The bed's clock starts where it did for the image, so `age` must exceed the time of that run.
 fn site(image: &[u8], max_len: usize, age: Duration) -> Site<Device> {
@@ -60,6 +64,16 @@ fn sizes_that_were_already_too_large_open_with_a_warning_but_may_not_grow() {
     site.flash.open(4).unwrap();
     let warning = site.flash.store.unwrap().warning();
     assert_eq!(warning, Some(SizeError::MapNeedsPages(3)));
+}
+
+#[test]
+fn sizes_that_have_fitted_stay_flagged_and_may_not_outgrow_the_map() {
+    let mut device: Device = Device::with_image(FLAGGED.into(), 1024, 0);
+    assert_eq!(device.open(4), needs_pages(3));
+
+    let mut site = site(FLAGGED, 768, 200 * SECOND);
+    assert_arrive(&mut site, 11..=30);
+    assert_eq!((site.held, site.flash.errors), (vec![], vec![]));
 }
 
 #[test]
