@@ -1,24 +1,23 @@
-# Checks what we ship, and that it works with earlier releases.
+# Checks what we ship, and that it works with the previous release.
 
 # Does the compiling for the stage `compatibility`.
 releases() {
-    against_releases build programs
+    against_release build programs
 }
 
 compatibility() {
     need faketime mosquitto nats-server node npm chromium /usr/bin/rustc
-    local jobs=(programs files wire streams)
+    local jobs=(programs files wire streams upgrades)
     ! is_full || jobs+=(packages)
-    against_releases "${jobs[@]}"
+    against_release "${jobs[@]}"
 }
 
-# against_releases JOB...: runs jobs of the compatibility script.
-against_releases() {
+# against_release JOB...: runs jobs of the compatibility script.
+against_release() {
     if [ "$(git rev-parse --is-shallow-repository)" = true ] && ! git fetch --unshallow; then
-        echo "!! not run: this shallow clone does not contain the releases"
+        echo "!! not run: this shallow clone does not contain the release"
         return
     fi
-    is_full || set -- --latest "$@"
     python3 scripts/compatibility "$@"
 }
 

@@ -82,13 +82,13 @@ soak() {
     cargo test --locked --release -p tidings-common --features log-store --lib log_store -- --ignored
 }
 
-# Stories with fresh seeds. Some begin on the latest release.
+# Stories with fresh seeds. Some begin on the previous release.
 many_stories() {
     need faketime nats-server
-    python3 scripts/compatibility --latest build
+    python3 scripts/compatibility build
     cargo test --locked --workspace --no-run -q
-    local latest='from releases import RELEASES; print(RELEASES[-1].command)'
-    TIDINGS_STORY_RELEASE=$(PYTHONPATH=scripts/compatibility python3 -c "$latest") \
+    local released='from release import RELEASED; print(RELEASED)'
+    TIDINGS_STORY_RELEASE=$(PYTHONPATH=scripts/compatibility python3 -c "$released") \
         TIDINGS_STORY_SECONDS=${TIDINGS_STORY_SECONDS:-3600} \
         cargo test --locked --workspace --test cli -- --ignored --nocapture stories::drawn
 }

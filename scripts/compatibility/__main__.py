@@ -1,13 +1,14 @@
-"""Checks this tree against every release.
+"""Checks this tree against the previous release.
 
 build      only builds the released and the current commands
-programs   compiles each release's programs against the current crates, and checks that no public
-           type has lost an automatic trait
-files      uses what each release writes with the current command
-packages   runs each release's Python and JavaScript programs with the current packages
+programs   compiles the release's examples against the current crates
+files      uses what the release writes with the current command
+packages   runs the release's Python and JavaScript programs with the current packages
 wire       mixes released and current processes at a low rate
 streams    mixes them at full speed
-record     adds the automatic traits of the latest release to auto_traits.txt
+upgrades   upgrades running realms one host after the other, and counts their facts
+
+The data of earlier releases is in the fixtures of drivers/cli/tests/compatibility.rs.
 """
 
 import argparse
@@ -16,12 +17,12 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import auto_traits
 import files
 import packages
+import release
 import streams
+import upgrades
 import wire
-from releases import RELEASES, Release, build_commands, check_programs, write_mirror
 from scene import Check, Failure
 
 # Each job's checks, and how many of them run at once. Those of `files` and `wire` spend much of
@@ -31,6 +32,7 @@ SCENES = {
     "packages": (packages.checks, 2),
     "wire": (wire.checks, 6),
     "streams": (streams.checks, 1),
+    "upgrades": (upgrades.checks, 4),
 }
 
 
@@ -40,35 +42,25 @@ def main() -> None:
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    choices = ["build", "programs", *SCENES, "record"]
+    choices = ["build", "programs", *SCENES]
     parser.add_argument("jobs", nargs="+", choices=choices, metavar="JOB")
-    parser.add_argument("--latest", action="store_true", help="check only the latest release")
-    arguments = parser.parse_args()
-    jobs = arguments.jobs
-    releases = RELEASES[-1:] if arguments.latest else RELEASES
-    if "record" in jobs:
-        auto_traits.record(RELEASES[-1])
-    if set(jobs) - {"programs", "record"}:
+    jobs = parser.parse_args().jobs
+    release.prepare()
+    if set(jobs) - {"programs"}:
         packages.build_python_package()
-        build_commands(releases)
+        release.build_commands()
     if "packages" in jobs:
         packages.build_module()
     if "programs" in jobs:
-        write_mirror(releases)
-        auto_traits.write_assertions()
-        check_programs(releases)
-    passed = [run_scenes(job, releases) for job in jobs if job in SCENES]
+        release.check_examples()
+    passed = [run_scenes(job) for job in jobs if job in SCENES]
     if not all(passed):
         sys.exit("a compatibility check failed: see the lines that start with FAILED")
 
 
-def run_scenes(job: str, releases: list[Release]) -> bool:
+def run_scenes(job: str) -> bool:
     checks_of, at_once = SCENES[job]
-    checks = [
-        (f"{release.version} {job}: {description}", function)
-        for release in releases
-        for description, function in checks_of(release)
-    ]
+    checks = [(f"{job}: {description}", function) for description, function in checks_of()]
     passed = True
     with ThreadPoolExecutor(at_once) as pool:
         for ok, report in pool.map(attempt, checks):
@@ -89,5 +81,5 @@ def attempt(check: Check) -> tuple[bool, str]:
 
 try:
     main()
-except subprocess.CalledProcessError as error:
+except (Failure, subprocess.CalledProcessError) as error:
     sys.exit(str(error))

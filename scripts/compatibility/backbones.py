@@ -1,68 +1,26 @@
-"""Passes idle streams, uploaded streams and the backups of a backbone between versions."""
+"""Passes uploaded streams and the backups of a backbone between versions."""
 
 import json
-import secrets
-import time
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
 from formats import expect_format, expect_layout
 from history import ALL, EXPORT, KEEP, UP, member
-from releases import CURRENT, EIGHTH, FIFTH, SEVENTH, SIXTH, Release
+from release import (
+    DIRECTIONS,
+)
 from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, shifted_clock
 from terms import start_up
 
-# A station of 0.1.4 would append two heartbeats in this many seconds, and a later one none.
-IDLE = 11
 REPLAY = f"sub {member('bob')} --from invited {EXPORT}"
 
 
-def checks(release: Release) -> Iterator[Check]:
-    old = release.command
-    if release == FIFTH:
-        yield "a released station joins an idle stream", partial(check_idle_stream, old)
-        yield "it refuses a stream of layout 2", partial(check_refusal, old)
-    if release.is_at_least(SIXTH):
-        for name, one, other in release.directions:
-            yield f"a {name} stream of layout 2", partial(check_upload, one, other)
-            yield f"a {name} host on a backbone, and its backup", partial(check_backup, one, other)
-    if release == SEVENTH:
-        yield "the save of a released upload", partial(check_save, old)
-    if release.is_at_least(EIGHTH):
-        for name, one, other in release.directions:
-            yield f"the kept save of a {name} upload", partial(check_kept_save, one, other)
-
-
-def check_idle_stream(released: Path) -> None:
-    """Readers at both stations cross a time without heartbeats, and get no gap."""
-    with Scene() as scene:
-        flags = f"{scene.backbone()} --keep demo"
-        new, sub = scene.station(CURRENT, flags), "demo/lines --from open"
-        live = scene.subscribe(released, f"{sub} --count {2 * len(LINES)} {new.flag}")
-        scene.start(released, f"pub demo/lines input {new.flag}").expect()
-        scene.run(released, f"sub {sub} --since start --until-now --resume at {new.flag}")
-        time.sleep(IDLE)
-        old = scene.station(released, flags)
-        scene.start(CURRENT, f"pub demo/lines input {old.flag}").expect()
-        live.expect(stdout="".join(2 * LINES))
-        for start, runs in [("--resume at", 1), ("--since 1h", 2)]:
-            reader = scene.start(released, f"sub {sub} {start} --until-now {old.flag}")
-            reader.expect(stdout="".join(runs * LINES))
-
-
-def check_refusal(released: Path) -> None:
-    """A released log can be uploaded. Released nodes read it, but only at a current station."""
-    with Scene() as scene:
-        local, backbone = scene.station(released, KEEP), scene.backbone()
-        scene.start(released, f"pub demo/lines input {local.flag}").expect()
-        local.stop()
-        scene.run(CURRENT, f"data upload data {backbone}")
-        expect_layout(scene, "nats", 2)
-        scene.station(released, backbone).wait_for("upgrade this station")
-        at = scene.station(CURRENT, f"{backbone} --keep demo").flag
-        reader = scene.start(released, f"sub demo/lines --from open --since 1h --until-now {at}")
-        reader.expect(stdout=ALL)
+def checks() -> Iterator[Check]:
+    for name, one, other in DIRECTIONS:
+        yield f"a {name} stream of layout 2", partial(check_upload, one, other)
+        yield f"a {name} host on a backbone, and its backup", partial(check_backup, one, other)
+        yield f"the kept save of a {name} upload", partial(check_kept_save, one, other)
 
 
 def check_upload(writer: Path, reader: Path) -> None:
@@ -86,28 +44,6 @@ def check_upload(writer: Path, reader: Path) -> None:
             scene.start(reader, f"{sub} --since start").expect(stdout=ALL + appended)
             scene.start(reader, f"{sub} --since 1h").expect(stdout=appended)
         expect_layout(scene, "nats", 2)
-
-
-def check_save(released: Path) -> None:
-    """Release 0.1.6 fails after it has deleted the stream, so only its save has the later line."""
-    with Scene() as scene:
-        lines = "".join(f"{secrets.token_urlsafe(24_000)}\n" for _ in range(50))
-        scene.write("large", lines)
-        local, backbone = scene.station(released, KEEP), scene.backbone()
-        scene.start(released, f"pub demo/lines large {local.flag}").expect()
-        local.stop()
-        later = scene.station(released, f"{backbone} --keep demo")
-        scene.run(released, f"pub demo/lines -m later {later.flag}")
-        later.stop()
-        scene.start(released, f"data upload data {backbone} --keep-bytes 1MiB").output(code=2)
-        if not any(scene.folder.glob("data/saved-for-upload/*/[0-9]*")):
-            raise Failure("the released upload has left no save")
-
-        scene.run(CURRENT, f"data upload data {backbone} --keep-bytes 8MiB")
-        at = scene.station(CURRENT, f"{backbone} --keep demo").flag
-        # A gap stands between the log and the save.
-        reader = scene.start(released, f"sub demo/lines --from open {EXPORT} {at}")
-        reader.expect(code=1, stdout=f"{lines}later\n")
 
 
 def check_kept_save(writer: Path, reader: Path) -> None:

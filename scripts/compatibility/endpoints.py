@@ -1,7 +1,7 @@
 """Passes the position that an `Endpoint` stores, wrapped with its filter, between versions.
 
 No command runs an `Endpoint`. The device is the release's example `valve`, which is compiled
-unchanged with the released and with the current crates.
+with the released and with the current crates.
 """
 
 import json
@@ -10,15 +10,18 @@ from functools import partial
 from pathlib import Path
 
 from history import UP
-from releases import CURRENT, Release
+from release import (
+    CURRENT,
+    VALVES,
+)
 from scene import Check, Failure, Scene
 from terms import start_up, wait_until
 
 ORDERS = "demo/acme/orders"
 
 
-def checks(release: Release) -> Iterator[Check]:
-    old, new = release.valve("released"), release.valve("current")
+def checks() -> Iterator[Check]:
+    old, new = VALVES["released"], VALVES["current"]
     for name, one, other in [("released", old, new), ("current", new, old)]:
         yield f"the wrapped position of a {name} endpoint", partial(check_position, one, other)
 

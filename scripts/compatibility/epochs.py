@@ -5,21 +5,23 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from releases import CURRENT, FOURTH, Release
+from release import (
+    CURRENT,
+    DIRECTIONS,
+    RELEASED,
+)
 from scene import Check, Failure, Process, Scene
 
 # The file starts this many microseconds ahead, so that the clock cannot keep the epochs apart.
 LEAD = 600_000_000
-# The microseconds that each run of 0.1.3 reserves. Later releases have no fixed amount.
-RELEASED_RESERVATION = 10_000_000
 # The number of publishers of each version that start together.
 CROWD = 8
 
 
-def checks(release: Release) -> Iterator[Check]:
-    for name, one, other in release.directions:
+def checks() -> Iterator[Check]:
+    for name, one, other in DIRECTIONS:
         yield f"a shared epoch file, {name} publisher first", partial(check_turns, one, other)
-    yield "a shared epoch file, publishers at once", partial(check_crowd, release)
+    yield "a shared epoch file, publishers at once", check_crowd
 
 
 def check_turns(first: Path, second: Path) -> None:
@@ -44,11 +46,11 @@ def check_turns(first: Path, second: Path) -> None:
                 raise publishers[number].failure(f"used {epoch}, outside {reserved[number]}")
 
 
-def check_crowd(release: Release) -> None:
+def check_crowd() -> None:
     """Publishers that start together take the same lock, so the file loses no reservation."""
     with Scene() as scene:
         key = SharedKey(scene)
-        binaries = CROWD * [release.command, CURRENT]
+        binaries = CROWD * [RELEASED, CURRENT]
         publishers = [key.start(binary, number) for number, binary in enumerate(binaries)]
         for publisher in publishers:
             publisher.send("fact\n")
@@ -56,12 +58,6 @@ def check_crowd(release: Release) -> None:
         reserved = key.newly_reserved()
         if len(set(epochs)) < len(epochs) or not all(epoch in reserved for epoch in epochs):
             raise Failure(f"the epochs {epochs} repeat, or lie outside {reserved}")
-        if release != FOURTH:
-            return
-        for own in epochs[::2]:
-            # A publisher's first epoch is the first of its reservation.
-            if sum(epoch in range(own, own + RELEASED_RESERVATION) for epoch in epochs) > 1:
-                raise Failure(f"one of {epochs} lies in the released reservation from {own}")
 
 
 class SharedKey:

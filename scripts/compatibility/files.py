@@ -1,4 +1,4 @@
-"""Lets each release write its files and streams, and then uses them with the current command.
+"""Lets the release write its files and streams, and then uses them with the current command.
 
 `wire.py` covers group keys and plain positions, because its scenes need them anyway.
 """
@@ -18,67 +18,58 @@ import outbox
 import passes
 import positions
 import relays
+import steps
 import terms
-from releases import CURRENT, EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SIXTH, THIRD, Release
+from release import (
+    CURRENT,
+    DIRECTIONS,
+    RELEASED,
+)
 from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, objects, shifted_clock
 
 
-def checks(release: Release) -> Iterator[Check]:
-    old = release.command
-    yield "key, epoch and configuration files", partial(check_node_files, old)
-    # The first release has no records and no backbone.
-    if release != FIRST:
-        yield "record store, lists of records and offline records", partial(check_records, old)
-        yield "grants and the list of removed nodes", partial(check_distributor, old)
-        for flags in ("", "--backbone-batch-signatures"):
-            yield f"JetStream streams {flags}", partial(check_streams, old, flags)
-    if release.is_at_least(THIRD):
-        yield from history.file_checks(release)
-    if release.is_at_least(FOURTH):
-        for name, one, other in release.directions:
-            yield f"`latest` in a {name} list of records", partial(check_latest, one, other)
-        yield from derived_keys.checks(release)
-        yield from epochs.checks(release)
-        yield from positions.checks(release)
-        yield from terms.file_checks(release)
-    if release.is_at_least(FIFTH):
-        yield from outbox.checks(release)
-        yield from passes.checks(release)
-        yield from backbones.checks(release)
-    if release.is_at_least(SIXTH):
-        yield from relays.checks(release)
-    if release.is_at_least(EIGHTH):
-        yield from endpoints.checks(release)
-    if release == NINTH:
-        yield from flash.checks(release)
+def checks() -> Iterator[Check]:
+    yield "key, epoch and configuration files", check_node_files
+    yield "record store, lists of records and offline records", check_records
+    yield "grants and the list of removed nodes", check_distributor
+    for flags in ("", "--backbone-batch-signatures"):
+        yield f"JetStream streams {flags}", partial(check_streams, flags)
+    for name, one, other in DIRECTIONS:
+        yield f"`latest` in a {name} list of records", partial(check_latest, one, other)
+    yield from history.file_checks()
+    yield from terms.file_checks()
+    for module in (derived_keys, epochs, positions, outbox, passes, backbones, relays):
+        yield from module.checks()
+    yield from endpoints.checks()
+    yield from flash.checks()
 
 
-def check_node_files(released: Path) -> None:
+def check_node_files() -> None:
     """A key keeps its node id, and a later run with it has a later epoch."""
     with Scene() as scene:
-        node = scene.keygen(released, "node.key")
-        scene.write("config.toml", scene.run(released, "config example"))
+        node = scene.keygen(RELEASED, "node.key")
+        scene.write("config.toml", scene.run(RELEASED, "config example"))
         scene.write("hello", "hello\n")
         flags = f"--config config.toml {scene.station(CURRENT, '--config config.toml').flag}"
         sub = scene.subscribe(CURRENT, f"demo/a --from open --json --count 2 {flags}")
-        for binary in (released, CURRENT):
+        for binary in (RELEASED, CURRENT):
             scene.run(binary, f"pub demo/a hello --key node.key {flags}")
         old, new = (item for item in objects(sub.output()) if "notice" not in item)
         if not (old["publisher"] == new["publisher"] == node and old["epoch"] < new["epoch"]):
             raise sub.failure(f"did not print two epochs of {node} in order")
 
 
-def check_records(released: Path) -> None:
+def check_records() -> None:
     """Both versions describe the same records, and the current one goes on issuing them."""
     with Scene() as scene:
-        realm = Realm(scene, released)
-        station = scene.station(released, f"--data data {realm.trust}")
+        realm = Realm(scene)
+        station = scene.station(RELEASED, f"--data data {realm.trust}")
         realm.issue(station.flag)
-        late = scene.keygen(released, "late.key")
-        scene.write("offline", scene.run(released, f"realm admit realm.key {late} --offline"))
+        late = scene.keygen(RELEASED, "late.key")
+        scene.write("offline", scene.run(RELEASED, f"realm admit realm.key {late} --offline"))
 
         files = ["list realm.key", "list acme.key", "show offline"]
-        expected = describe(scene, released, files + realm.lookups(station.flag))
+        expected = describe(scene, RELEASED, files + realm.lookups(station.flag))
         station.kill()
         at = scene.station(CURRENT, f"--data data {realm.trust}").flag
         expect_same(expected, describe(scene, CURRENT, files + realm.lookups(at)))
@@ -96,7 +87,7 @@ def check_latest(writer: Path, reader: Path) -> None:
     with Scene() as scene:
         trust = f"--trust {scene.run(writer, 'realm create demo realm.key')}"
         node = scene.keygen(writer, "node.key")
-        at = scene.station(reader, trust).flag
+        at = scene.station(reader, f"--data data {trust}").flag
         admit = f"realm admit realm.key {node} --offline"
         scene.run(writer, admit)
         scene.start(writer, admit, under=shifted_clock("-40d")).output()
@@ -112,49 +103,49 @@ def check_latest(writer: Path, reader: Path) -> None:
         scene.run(reader, f"record find {node} {trust} {at}")
 
 
-def check_distributor(released: Path) -> None:
+def check_distributor() -> None:
     """A current distributor accepts a released grant, unless the released list removes its node."""
     with Scene() as scene:
-        realm = Realm(scene, released)
-        at = scene.station(CURRENT, realm.trust).flag
+        realm = Realm(scene)
+        at = scene.station(CURRENT, f"--data data {realm.trust}").flag
         realm.issue(at)
-        scene.write("alice.grant", scene.run(released, f"org grant acme.key {realm.alice}"))
+        scene.write("alice.grant", scene.run(RELEASED, f"org grant acme.key {realm.alice}"))
         scene.write(
-            "bob.grant", scene.run(released, f"realm grant realm.key {realm.bob} demo/acme")
+            "bob.grant", scene.run(RELEASED, f"realm grant realm.key {realm.bob} demo/acme")
         )
         grants = ["show alice.grant", "show bob.grant"]
-        expect_same(describe(scene, released, grants), describe(scene, CURRENT, grants))
+        expect_same(describe(scene, RELEASED, grants), describe(scene, CURRENT, grants))
 
         # The distributor creates the list. With `--counting`, it accepts both kinds of grant.
         run = f"distributor run acme --key keys.key --counting demo/acme {realm.trust} {at}"
-        first = scene.start(released, run)
+        first = scene.start(RELEASED, run)
         first.wait_for("distributor is ready")
         first.kill()
-        scene.run(released, f"distributor remove keys.key.removed {realm.bob}")
+        scene.run(RELEASED, f"distributor remove keys.key.removed {realm.bob}")
 
-        scene.start(CURRENT, run).wait_for("distributor is ready")
+        scene.start(CURRENT, steps.KEEP_KEYS.apply(run)).wait_for("distributor is ready")
         group = f"demo/acme/a --group demo/acme {realm.trust} {at}"
         alice, bob = (f"{group} --key {name}.key --grant {name}.grant" for name in ("alice", "bob"))
         sub = scene.subscribe(CURRENT, f"{alice} --from members --count 1")
         removed = scene.start(CURRENT, f"pub {bob} -m refused")
         removed.expect(EXIT_REFUSED)
         removed.wait_for("not_a_member")
-        scene.run(released, f"pub {alice} -m sealed")
+        scene.run(RELEASED, f"pub {alice} -m sealed")
         sub.expect(stdout="sealed\n")
 
 
-def check_streams(released: Path, flags: str) -> None:
+def check_streams(flags: str) -> None:
     """A current station takes over the streams, with their records and a subscriber's position."""
     with Scene() as scene:
-        realm = Realm(scene, released)
+        realm = Realm(scene)
         flags += f" {scene.backbone()} {realm.trust}"
-        station = scene.station(released, flags)
+        station = scene.station(RELEASED, flags)
         realm.issue(station.flag)
         sub = "demo/lines --from open --resume resume --count 100"
-        first = scene.subscribe(released, f"{sub} {station.flag}")
-        scene.run(released, f"pub demo/lines input {station.flag}")
+        first = scene.subscribe(RELEASED, f"{sub} {station.flag}")
+        scene.run(RELEASED, f"pub demo/lines input {station.flag}")
         first.expect(stdout="".join(LINES[:100]))
-        expected = describe(scene, released, realm.lookups(station.flag))
+        expected = describe(scene, RELEASED, realm.lookups(station.flag))
         station.kill()
 
         at = scene.station(CURRENT, flags).flag
@@ -164,14 +155,14 @@ def check_streams(released: Path, flags: str) -> None:
 
 
 class Realm:
-    """The realm `demo` and its organisation `acme`, whose files a release writes."""
+    """The realm `demo` and its organisation `acme`, whose files the release writes."""
 
-    def __init__(self, scene: Scene, released: Path) -> None:
-        self.scene, self.released = scene, released
-        self.trust = f"--trust {scene.run(released, 'realm create demo realm.key')}"
-        self.org = scene.run(released, "org create acme acme.key --realm demo")
+    def __init__(self, scene: Scene) -> None:
+        self.scene = scene
+        self.trust = f"--trust {scene.run(RELEASED, 'realm create demo realm.key')}"
+        self.org = scene.run(RELEASED, "org create acme acme.key --realm demo")
         self.alice, self.bob, self.distributor, self.revoked = (
-            scene.keygen(released, f"{name}.key") for name in ("alice", "bob", "keys", "revoked")
+            scene.keygen(RELEASED, f"{name}.key") for name in ("alice", "bob", "keys", "revoked")
         )
 
     def issue(self, at: str) -> None:
@@ -181,7 +172,7 @@ class Realm:
             f"org delegate acme.key {self.distributor} --distributor",
             f"realm revoke realm.key {self.revoked}",
         ]:
-            self.scene.run(self.released, f"{command} {at}")
+            self.scene.run(RELEASED, f"{command} {at}")
 
     def lookups(self, at: str) -> list[str]:
         """Returns a `record` subcommand for each type of record that `issue` leaves valid."""

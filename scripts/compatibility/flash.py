@@ -1,6 +1,6 @@
 """Passes the flash of a device with an outbox between versions, as an update or a rollback does.
 
-The device is the example `logger`, whose flash is a file. That of 0.1.8 has a store of its own.
+The device is the example `logger`, whose flash is a file.
 """
 
 import signal
@@ -10,7 +10,11 @@ from pathlib import Path
 
 from endpoints import invite_device
 from history import UP
-from releases import CURRENT, CURRENT_LOGGER, Release
+from release import (
+    CURRENT,
+    CURRENT_LOGGER,
+    LOGGER,
+)
 from scene import Check, Failure, Process, Scene, objects
 from terms import start_up, wait_until
 
@@ -19,8 +23,8 @@ READINGS = "demo/acme/readings"
 HARMLESS_NOTICES = {"caught_up", "restarted"}
 
 
-def checks(release: Release) -> Iterator[Check]:
-    old, new = release.logger, CURRENT_LOGGER
+def checks() -> Iterator[Check]:
+    old, new = LOGGER, CURRENT_LOGGER
     for name, one, other in [("released", old, new), ("current", new, old)]:
         yield f"the flash of a {name} logger", partial(check_flash, one, other)
 

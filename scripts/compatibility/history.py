@@ -1,4 +1,4 @@
-"""Checks kept realms, signed exports and the folders of `up`, for the releases that have them."""
+"""Checks kept realms, signed exports and the folders of `up`."""
 
 import secrets
 import time
@@ -7,7 +7,11 @@ from functools import partial
 from pathlib import Path
 
 from formats import expect_format, query
-from releases import CURRENT, FIFTH, FOURTH, SEVENTH, SIXTH, Release
+from release import (
+    CURRENT,
+    DIRECTIONS,
+    RELEASED,
+)
 from scene import EXIT_REFUSED, LINES, Check, Failure, Process, Scene, shifted_clock
 
 KEEP = "--data data --keep demo"
@@ -19,66 +23,36 @@ BURST = 10 * ALL
 UP = "up team --group demo/acme --listen tls://127.0.0.1:PORT"
 
 
-def file_checks(release: Release) -> Iterator[Check]:
-    old, newest = release.command, format_while_running(release)
-    # From 0.1.5 on, a station leaves format 3 if it cannot close its log.
+def file_checks() -> Iterator[Check]:
+    # A station leaves format 3 if it cannot close its log.
     for name, end, version in [("stopped", Process.stop, 2), ("killed", Process.kill, 3)]:
-        shared = min(version, newest)
-        yield f"log format {shared} of a {name} station", partial(check_log, old, end, shared)
-        if release.is_at_least(FOURTH):
-            packs = partial(check_packs, old, end, shared)
-            yield f"both versions append to a {name} station's log", packs
-        if version > newest:
-            refusal = partial(check_refusal, old, end, version)
-            yield f"it refuses format {version} of a {name} station", refusal
-    if release == FIFTH:
-        refusal = partial(check_refusal, old, Process.stop, 4, "--keep-last demo/**")
-        yield "it refuses format 4", refusal
-    if release.is_at_least(SIXTH):
-        for name, one, other in release.directions:
-            yield f"kept values in a {name} log of format 4", partial(check_kept_values, one, other)
-    if release.is_at_least(SEVENTH):
-        for name, one, other in release.directions:
-            yield f"the saved quotas of a {name} log", partial(check_quotas, one, other)
-    yield "a signed export", partial(check_export, old)
-    if release.is_at_least(FIFTH):
-        # Only a finite time gives a new folder random keys. `derived_keys.py` covers the default.
-        yield "the folders of up and invite", partial(check_up, old, "--keep-keys 30d", 2)
-        for name, one, other in release.directions:
-            yield f"a {name} log that refuses when full", partial(check_full_log, one, other)
-    else:
-        yield "the folders of up and invite, with periods.keys", partial(check_up, old, "", 1)
-    if release == FOURTH:
-        yield "periods.keys of form 2", partial(check_up, old, "--keep demo=30d", 2)
-        yield "it opens a refusing log", partial(check_refusing_log, old)
-    if release.is_at_least(FOURTH):
-        yield f"a backup of format {newest}", partial(check_backup, old, newest)
-        for name, one, other in release.directions:
-            yield f"invitations of a {name} up", partial(check_invitations, one, other)
+        yield f"log format {version} of a {name} station", partial(check_log, end, version)
+        yield f"both versions append to a {name} station's log", partial(check_packs, end, version)
+    for name, one, other in DIRECTIONS:
+        yield f"kept values in a {name} log of format 4", partial(check_kept_values, one, other)
+        yield f"the saved quotas of a {name} log", partial(check_quotas, one, other)
+        yield f"a {name} log that refuses when full", partial(check_full_log, one, other)
+        yield f"invitations of a {name} up", partial(check_invitations, one, other)
+    yield "a signed export", check_export
+    yield "the folders of up and invite, with random keys", check_up
+    yield "a backup", check_backup
 
 
-def wire_checks(release: Release) -> Iterator[Check]:
-    for name, one, other in release.directions:
+def wire_checks() -> Iterator[Check]:
+    for name, one, other in DIRECTIONS:
         yield f"history at a {name} station", partial(check_replay, one, other)
         yield f"a kept mesh that a {name} station joins", partial(check_kept_mesh, other, one)
 
 
-def format_while_running(release: Release) -> int:
-    """Returns the format of a log without kept values, while this release appends to it."""
-    if release.is_at_least(SIXTH):
-        return 3
-    return 2 if release.is_at_least(FOURTH) else 1
-
-
-def check_log(released: Path, end: Callable[[Process], None], version: int) -> None:
+def check_log(end: Callable[[Process], None], version: int) -> None:
     """The log keeps its entries, its last values, its station's id and its readers' positions."""
     with Scene() as scene:
-        station = scene.station(released, KEEP)
+        station = scene.station(RELEASED, KEEP)
         at = station.flag
-        scene.run(released, f"pub demo/lines input {at}")
-        scene.run(released, f"pub demo/other -m old {at}")
+        scene.run(RELEASED, f"pub demo/lines input {at}")
+        scene.run(RELEASED, f"pub demo/other -m old {at}")
         sub = "sub demo/lines --from open --resume resume"
-        first = scene.start(released, f"{sub} --since start --count 100 {at}")
+        first = scene.start(RELEASED, f"{sub} --since start --count 100 {at}")
         first.expect(stdout="".join(LINES[:100]))
         # A killed station leaves its newest entries in the write-ahead log.
         end(station)
@@ -92,28 +66,11 @@ def check_log(released: Path, end: Callable[[Process], None], version: int) -> N
         scene.start(CURRENT, f"{read} {EXPORT}").expect(stdout=f"{ALL}old\nnew\n")
 
 
-def check_refusal(
-    released: Path, end: Callable[[Process], None], version: int, flags: str = ""
-) -> None:
-    """A release names a format that it does not know, and leaves the log whole."""
-    with Scene() as scene:
-        # A killed station leaves the new version in the write-ahead log alone.
-        for binary, more, ending in [(released, "", Process.stop), (CURRENT, flags, end)]:
-            station = scene.station(binary, f"{KEEP} {more}")
-            scene.run(binary, f"pub demo/lines input {station.flag}")
-            ending(station)
-        refusing = scene.station(released, KEEP)
-        refusing.expect(code=2)
-        refusing.wait_for(f"has format {version}, which this release cannot read")
-        at = scene.station(CURRENT, KEEP).flag
-        scene.start(CURRENT, f"sub demo/lines --from open {EXPORT} {at}").expect(stdout=ALL + ALL)
-
-
-def check_packs(released: Path, end: Callable[[Process], None], version: int) -> None:
+def check_packs(end: Callable[[Process], None], version: int) -> None:
     """Each version reads the packs that the other has left in this format, and appends its own."""
     with Scene() as scene:
         scene.write("burst", BURST)
-        for runs, binary in enumerate([released, CURRENT, released], start=1):
+        for runs, binary in enumerate([RELEASED, CURRENT, RELEASED], start=1):
             station = scene.station(binary, KEEP)
             scene.run(binary, f"pub demo/lines burst {station.flag}")
             sub = scene.start(binary, f"sub demo/lines --from open {EXPORT} {station.flag}")
@@ -121,11 +78,6 @@ def check_packs(released: Path, end: Callable[[Process], None], version: int) ->
             last = scene.start(binary, f"sub demo/* --from open --last --until-now {station.flag}")
             last.expect(stdout=LINES[-1])
             end(station)
-            if binary == CURRENT and end == Process.kill and version == 2:
-                # A start and a stop return the log to format 2.
-                station = scene.station(CURRENT, KEEP)
-                station.wait_for("--station ")
-                station.stop()
             expect_format(scene, "data", version)
 
         rows = query(scene, "data", "SELECT count(*) FROM entries")
@@ -154,18 +106,6 @@ def check_kept_values(writer: Path, reader: Path) -> None:
             expect_format(scene, "data", 4)
             if (kept := query(scene, "data", "SELECT count(*) FROM kept")) != expected.count("\n"):
                 raise Failure(f"run {run} has left {kept} values that are older than the log")
-
-
-def check_refusing_log(released: Path) -> None:
-    """A release without `keep_full` serves such a log whole, and appends to it."""
-    with Scene() as scene:
-        runs = [(CURRENT, "--keep-full refuse"), (released, ""), (CURRENT, "")]
-        for count, (binary, flags) in enumerate(runs, start=1):
-            station = scene.station(binary, f"{KEEP} {flags}")
-            scene.run(binary, f"pub demo/lines input {station.flag}")
-            sub = scene.start(binary, f"sub demo/lines --from open {EXPORT} {station.flag}")
-            sub.expect(stdout=count * ALL)
-            station.stop()
 
 
 def check_full_log(writer: Path, reader: Path) -> None:
@@ -206,28 +146,28 @@ def write_flood(scene: Scene) -> None:
     scene.write("flood", "".join(f"{secrets.token_urlsafe(75_000)}\n" for _ in range(20)))
 
 
-def check_backup(released: Path, version: int) -> None:
+def check_backup() -> None:
     """The current command checks and serves the backup of a running released station."""
     with Scene() as scene:
-        scene.run(released, f"pub demo/lines input {scene.station(released, KEEP).flag}")
-        scene.run(released, "data backup data backup")
-        expect_format(scene, "backup", version)
+        scene.run(RELEASED, f"pub demo/lines input {scene.station(RELEASED, KEEP).flag}")
+        scene.run(RELEASED, "data backup data backup")
+        expect_format(scene, "backup", 3)
         scene.run(CURRENT, "data check backup")
         at = scene.station(CURRENT, "--data backup --keep demo").flag
         scene.start(CURRENT, f"sub demo/lines --from open {EXPORT} {at}").expect(stdout=ALL)
 
 
-def check_export(released: Path) -> None:
+def check_export() -> None:
     """The current command verifies a released export, and notices a changed or a missing line."""
     with Scene() as scene:
-        node = scene.keygen(released, "node.key")
-        scene.run(released, "group keygen demo/acme group.keys")
-        at = scene.station(released, KEEP).flag
+        node = scene.keygen(RELEASED, "node.key")
+        scene.run(RELEASED, "group keygen demo/acme group.keys")
+        at = scene.station(RELEASED, KEEP).flag
         pub = f"--key node.key {at}"
-        scene.run(released, f"pub demo/acme/lines input --keys group.keys {pub}")
-        scene.run(released, f"pub demo/acme/single -m single --keys group.keys {pub}")
+        scene.run(RELEASED, f"pub demo/acme/lines input --keys group.keys {pub}")
+        scene.run(RELEASED, f"pub demo/acme/single -m single --keys group.keys {pub}")
         sub = f"sub demo/acme/** --from open --keys group.keys --json --signed {EXPORT} {at}"
-        export = scene.run(released, sub)
+        export = scene.run(RELEASED, sub)
         verify = f"verify export --keys group.keys --from {node}"
 
         scene.write("export", export)
@@ -239,30 +179,27 @@ def check_export(released: Path) -> None:
             scene.start(CURRENT, verify).output(code=1)
 
 
-def check_up(released: Path, flags: str, form: int) -> None:
+def check_up() -> None:
     """The current `up` takes over the members, the revocations and the sealed history."""
     with Scene() as scene:
-        up = scene.start(released, f"{UP} {flags}")
+        # Only a finite time gives a new folder random keys. `derived_keys.py` covers the default.
+        up = scene.start(RELEASED, f"{UP} --keep-keys 30d")
         up.wait_for("is ready")
         for name in ("alice", "bob", "revoked"):
-            scene.run(released, f"invite team {name}")
-        scene.run(released, "invite team --revoke revoked")
-        scene.run(released, f"pub {member('alice')} input")
+            scene.run(RELEASED, f"invite team {name}")
+        scene.run(RELEASED, "invite team --revoke revoked")
+        scene.run(RELEASED, f"pub {member('alice')} input")
         up.stop()
-        # The snapshot is a CBOR array that begins with its form.
-        snapshot = bytes.fromhex(scene.read("team/data/periods.keys").split()[1])
-        if snapshot[1] != form:
-            raise Failure(f"periods.keys has form {snapshot[1]} in place of {form}")
 
         scene.start(CURRENT, "up team").wait_for("is ready")
         # Only `periods.keys` still has the key of these facts.
-        for binary in (released, CURRENT):
+        for binary in (RELEASED, CURRENT):
             scene.start(binary, f"sub {member('bob')} --from members {EXPORT}").expect(stdout=ALL)
         scene.start(CURRENT, f"pub {member('revoked')} -m no --wait 1s").expect(EXIT_REFUSED)
 
         scene.run(CURRENT, "invite team --renew alice")
         scene.run(CURRENT, "invite team carol")
-        sub = scene.subscribe(released, f"{member('carol')} --from members --count 1")
+        sub = scene.subscribe(RELEASED, f"{member('carol')} --from members --count 1")
         scene.run(CURRENT, f"pub {member('alice')} -m new")
         sub.expect(stdout="new\n")
         scene.run(CURRENT, "invite team --revoke bob")

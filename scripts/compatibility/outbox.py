@@ -9,7 +9,11 @@ from pathlib import Path
 from formats import expect_format
 from history import ALL, EXPORT, UP, member
 from positions import expect_key
-from releases import CURRENT, FIFTH, SEVENTH, SIXTH, Release
+from release import (
+    CURRENT,
+    DIRECTIONS,
+    RELEASED,
+)
 from scene import LINES, Check, Failure, Scene
 from terms import start_up, wait_until
 
@@ -17,25 +21,18 @@ PUMP = "--config pump/node.toml"
 DESK = "--config desk/node.toml --from invited"
 
 
-def checks(release: Release) -> Iterator[Check]:
-    old = release.command
-    for name, one, other in release.directions:
-        # An outbox keeps the format with which it was created.
-        creator, version = (one, 2) if release.is_at_least(SIXTH) else (old, 1)
-        backlog = partial(check_backlog, creator, version, one, other)
-        yield f"outbox format {version} of a killed {name} publisher", backlog
-        yield f"{name} tallies, exports and saved keys", partial(check_audit, old, one, other)
-        if release.is_at_least(SEVENTH):
-            yield f"the terms in {name} saved keys", partial(check_saved_terms, one, other)
-    if release == FIFTH:
-        yield "it refuses an outbox of format 2", partial(check_refusal, old)
+def checks() -> Iterator[Check]:
+    for name, one, other in DIRECTIONS:
+        yield f"the outbox of a killed {name} publisher", partial(check_backlog, one, other)
+        yield f"{name} tallies, exports and saved keys", partial(check_audit, one, other)
+        yield f"the terms in {name} saved keys", partial(check_saved_terms, one, other)
 
 
-def check_backlog(creator: Path, version: int, writer: Path, reader: Path) -> None:
+def check_backlog(writer: Path, reader: Path) -> None:
     """The other version sends what a closed and a killed run have stored, once and in order."""
     with Scene() as scene:
         up = start_up(scene, writer, UP)
-        invite(scene, creator)
+        invite(scene, writer)
         scene.run(writer, f"pub {member('pump')} -m sent")
         up.stop()
         scene.run(writer, f"pub {member('pump')} -m stored --wait 0s")
@@ -43,21 +40,21 @@ def check_backlog(creator: Path, version: int, writer: Path, reader: Path) -> No
         publisher.send(ALL)
         wait_until("the lines are stored", lambda: waiting(scene, reader) == len(LINES) + 1)
         publisher.kill()
-        expect_format(scene, "pump/outbox", version)
+        expect_format(scene, "pump/outbox", 2)
 
         start_up(scene, writer, "up team")
         scene.run(reader, f"outbox send {PUMP}")
         scene.run(writer, f"pub {member('pump')} -m last")
         sub = scene.start(writer, f"sub demo/acme/** {DESK} {EXPORT}")
         sub.expect(stdout=f"sent\nstored\n{ALL}last\n")
-        expect_format(scene, "pump/outbox", version)
+        expect_format(scene, "pump/outbox", 2)
 
 
-def check_audit(released: Path, writer: Path, reader: Path) -> None:
+def check_audit(writer: Path, reader: Path) -> None:
     """The other version continues a chain of tallies and a saved proof, and verifies the export."""
     with Scene() as scene:
         up = start_up(scene, writer, f"{UP} --keep demo=forever --keep-full refuse")
-        invite(scene, released)
+        invite(scene, RELEASED)
         scene.run(writer, f"pub {member('pump')} input --tally 15m")
         sub = f"sub demo/acme/** {DESK} {EXPORT} --complete"
         scene.start(writer, f"{sub} --resume resume").expect(stdout=ALL)
@@ -79,7 +76,7 @@ def check_audit(released: Path, writer: Path, reader: Path) -> None:
         whole.output()
         whole.wait_for(f"verified {len(LINES) + 1},")
         whole.wait_for(r"pump .* complete on \*\* from the beginning until .*, closed")
-        if scene.run(CURRENT, verify) != scene.run(released, verify):
+        if scene.run(CURRENT, verify) != scene.run(RELEASED, verify):
             raise Failure("the two versions print different reports for one export")
         lines = export.splitlines(keepends=True)
         shortened = "".join(line for line in lines if "refunded" not in line)
@@ -113,23 +110,8 @@ def check_saved_terms(writer: Path, reader: Path) -> None:
         damaged.wait_for("is damaged")
 
 
-def check_refusal(released: Path) -> None:
-    """The release names the format of a new outbox, and leaves its facts to the current command."""
-    with Scene() as scene:
-        up = start_up(scene, CURRENT, UP)
-        invite(scene, CURRENT)
-        up.stop()
-        scene.run(CURRENT, f"pub {member('pump')} input --wait 0s")
-        start_up(scene, CURRENT, "up team")
-        refusing = scene.start(released, f"outbox send {PUMP}")
-        refusing.expect(code=2)
-        refusing.wait_for("has format 2, which this release cannot read")
-        scene.run(CURRENT, f"outbox send {PUMP}")
-        scene.start(released, f"sub demo/acme/** {DESK} {EXPORT}").expect(stdout=ALL)
-
-
 def invite(scene: Scene, binary: Path) -> None:
-    """Invites a reader and a publisher, whose empty outbox gets the format of `binary`."""
+    """Invites a reader and a publisher with an empty outbox."""
     for name in ("pump", "desk"):
         scene.run(binary, f"invite team {name}")
     scene.write("pump/node.toml", scene.read("pump/node.toml") + 'outbox = "outbox"\n')

@@ -5,13 +5,15 @@ from functools import partial
 from pathlib import Path
 
 from history import EXPORT, UP, member
-from releases import Release
+from release import (
+    DIRECTIONS,
+)
 from scene import Check, Scene
 from terms import start_up
 
 
-def checks(release: Release) -> Iterator[Check]:
-    for name, one, other in release.directions:
+def checks() -> Iterator[Check]:
+    for name, one, other in DIRECTIONS:
         yield f"a {name} inviter and its passes", partial(check_passes, one, other)
 
 

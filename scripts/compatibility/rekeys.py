@@ -1,4 +1,4 @@
-"""Checks that a running publisher follows a rekey if it or its station lacks announcements."""
+"""Checks that a running publisher follows a rekey by the other version."""
 
 import time
 from collections.abc import Iterator
@@ -6,7 +6,9 @@ from functools import partial
 from pathlib import Path
 
 from history import UP, member
-from releases import Release
+from release import (
+    DIRECTIONS,
+)
 from scene import Check, Process, Scene
 from terms import start_up
 
@@ -14,8 +16,8 @@ from terms import start_up
 REKEY_SECONDS = 60
 
 
-def wire_checks(release: Release) -> Iterator[Check]:
-    for name, host, publisher in release.directions:
+def wire_checks() -> Iterator[Check]:
+    for name, host, publisher in DIRECTIONS:
         yield f"the other version follows a rekey of a {name} up", partial(check, host, publisher)
 
 

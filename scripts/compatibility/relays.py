@@ -5,13 +5,15 @@ from functools import partial
 from pathlib import Path
 
 from history import ALL, EXPORT, member
-from releases import Release
+from release import (
+    DIRECTIONS,
+)
 from scene import EXIT_REFUSED, Check, Failure, Process, Scene
 from terms import start_up
 
 
-def checks(release: Release) -> Iterator[Check]:
-    for name, one, other in release.directions:
+def checks() -> Iterator[Check]:
+    for name, one, other in DIRECTIONS:
         yield f"the folder of a {name} relay", partial(check_relay, one, other)
 
 

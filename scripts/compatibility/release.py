@@ -1,8 +1,8 @@
-"""Compiles the code of each release, which it reads from the git history.
+"""Compiles the previous release, which it reads from the git history.
 
 Cargo reuses a compiled dependency only if its features and profile are the same. The released code
 therefore joins a mirror of the current workspace, and `--workspace` selects the same features there
-as in `cargo test --workspace`. The releases compile only their own crates.
+as in `cargo test --workspace`. The release compiles only its own crates.
 """
 
 import json
@@ -11,93 +11,60 @@ import shutil
 import subprocess
 import sys
 import tomllib
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+
+import steps
+
+# The previous release. Its version must differ from the workspace's, because one lock file holds
+# the crates of both.
+VERSION, COMMIT = "0.1.9", "c6fe3da4"
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 WORK = TARGET / "releases"
 MIRROR = WORK / "workspace"
+TREE = WORK / COMMIT
+# A copy of that tree, whose examples and manual have had the changelog's upgrade steps.
+UPGRADED = WORK / "upgraded"
+RELEASED = TARGET / f"debug/examples/tidings-{COMMIT}"
 CURRENT = TARGET / "debug/tidings"
+# Both orders of the released and the current command, each with the name of the first.
+DIRECTIONS = [("released", RELEASED, CURRENT), ("current", CURRENT, RELEASED)]
+# The example `logger` of each version, with its own crates.
+LOGGER = TARGET / f"debug/examples/logger-{COMMIT}"
 CURRENT_LOGGER = TARGET / "debug/examples/logger"
+# The release's example `valve`, with the crates of each version.
+VALVES = {name: TARGET / f"debug/examples/valve-{COMMIT}-{name}" for name, _, _ in DIRECTIONS}
 # The command that runs a program with the current Python package.
 WITH_PACKAGE = ("env", f"PYTHONPATH={TARGET}/python/site")
 # Released code runs too briefly to repay an optimised core.
 UNOPTIMISED = "--config=profile.test.package.tidings.opt-level=0"
+# These examples are tools for the project's own tests and measurements.
+TOOLS = {"faulty_loop", "idle_links", "sim", "traces"}
 
 # A package, a target or a dependency, as `cargo metadata` describes it.
 Metadata = dict[str, Any]
 
 
-@dataclass(frozen=True)
-class Release:
-    version: str
-    commit: str
-
-    def is_at_least(self, other: "Release") -> bool:
-        return RELEASES.index(self) >= RELEASES.index(other)
-
-    @property
-    def tree(self) -> Path:
-        return WORK / self.commit
-
-    @property
-    def command(self) -> Path:
-        return TARGET / f"debug/examples/tidings-{self.commit}"
-
-    def valve(self, crates: str) -> Path:
-        """The release's example `valve`, compiled with the `released` or the `current` crates."""
-        return TARGET / f"debug/examples/valve-{self.commit}-{crates}"
-
-    @property
-    def logger(self) -> Path:
-        """The release's example `logger`, compiled with its own crates."""
-        return TARGET / f"debug/examples/logger-{self.commit}"
-
-    @property
-    def directions(self) -> list[tuple[str, Path, Path]]:
-        """Both orders of the released and the current command, each with the name of the first."""
-        return [("released", self.command, CURRENT), ("current", CURRENT, self.command)]
+def prepare() -> None:
+    """Writes the release's tree, its upgraded copy and the mirror."""
+    if not TREE.exists():
+        extract()
+    shutil.rmtree(UPGRADED, ignore_errors=True)
+    shutil.copytree(TREE, UPGRADED, symlinks=True)
+    steps.upgrade_examples(UPGRADED)
+    write_mirror()
 
 
-FIRST = Release("0.1.0", "8aa17a3")
-SECOND = Release("0.1.1", "3855931")
-# This release added kept realms, signed exports and `up`.
-THIRD = Release("0.1.2", "5ff95525")
-# This one added the Python and npm packages, invitations, backups and the second forms of the log
-# and of `periods.keys`.
-FOURTH = Release("0.1.3", "2f879e0d")
-# This one added outboxes, tallies, terms, passes, derived keys and logs that refuse when full.
-FIFTH = Release("0.1.4", "97fef204")
-# This one added outbox format 2, positions of version 2, log formats 3 and 4, stream layout 2, the
-# backups of a backbone, and relays.
-SIXTH = Release("0.1.5", "7b137460")
-# This one added presence, a station's saved quotas and terms, and the saves of an upload.
-SEVENTH = Release("0.1.6", "730b78ff")
-# This one added the wrapped position of an `Endpoint`, and keeps the saves of an upload.
-EIGHTH = Release("0.1.7", "031c48e8")
-# This one added the outbox in flash, and its store.
-NINTH = Release("0.1.8", "9d720873")
-RELEASES = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH]
-
-
-def build_commands(releases: list[Release]) -> None:
-    """Builds the current command, each release's command unoptimised, and the devices."""
+def build_commands() -> None:
+    """Builds the current command, the released one unoptimised, and the devices."""
     # With an example among the targets, cargo selects the features of the test build.
     current = build(ROOT, "--locked", "--bin=tidings", "--example=own_loop", "--example=logger")
-    write_mirror(releases)
-    examples = [f"--example={release.command.name}" for release in releases]
+    examples = [f"--example={program.name}" for program in (RELEASED, LOGGER)]
     released = build(MIRROR, *examples, UNOPTIMISED)
-    for release in releases:
-        if release.is_at_least(EIGHTH):
-            old_core, new_core = released[release.tree / "core"], current[ROOT / "core"]
-            compile_example(release, "valve", release.valve("current"), tidings=new_core)
-            compile_example(release, "valve", release.valve("released"), tidings=old_core)
-        if release == NINTH:
-            names = ["embassy_futures", "embedded_storage_async", "sequential_storage"]
-            libraries = {name: library_named(name, current) for name in names}
-            compile_example(release, "logger", release.logger, tidings=old_core, **libraries)
+    compile_valve(UPGRADED, current[ROOT / "core"], VALVES["current"])
+    compile_valve(TREE, released[TREE / "core"], VALVES["released"])
 
 
 def build(workspace: Path, *arguments: str) -> dict[Path, Path]:
@@ -111,28 +78,23 @@ def build(workspace: Path, *arguments: str) -> dict[Path, Path]:
     }
 
 
-def library_named(name: str, libraries: dict[Path, Path]) -> Path:
-    return next(file for file in libraries.values() if file.name.startswith(f"lib{name}-"))
-
-
-def compile_example(release: Release, name: str, output: Path, **libraries: Path) -> None:
+def compile_valve(tree: Path, core: Path, output: Path) -> None:
     """Calls rustc itself, because cargo would compile the current core again for the mirror."""
-    source = release.tree / f"core/examples/{name}/main.rs"
     flags = ["--edition=2024", "--cap-lints=allow", f"-Ldependency={TARGET}/debug/deps"]
-    flags += [f"--extern={crate}={file}" for crate, file in libraries.items()]
-    subprocess.run(["rustc", *flags, source, "-o", output], cwd=ROOT, check=True)
+    source = tree / "core/examples/valve/main.rs"
+    command = ["rustc", *flags, f"--extern=tidings={core}", str(source), "-o", str(output)]
+    subprocess.run(command, cwd=ROOT, check=True)
 
 
-def check_programs(releases: list[Release]) -> None:
-    """Compiles each release's examples, tests and command in the mirror, with the current crates."""
-    cargo(MIRROR, "check", "--keep-going", "--test=released-*", CARGO_BIN_EXE_tidings="tidings")
-    for release in releases:
-        in_c = list(release.tree.glob("drivers/c/examples/*.c"))
-        for source in in_c:
-            compiler = ["cc", "-std=c11", "-fsyntax-only", "-Wall", "-Werror"]
-            subprocess.run([*compiler, f"-I{ROOT}/drivers/c/include", source], check=True)
-        count = len(in_c) + sum(len(programs_of(crate)) for crate in crates_of(release))
-        print(f"{count} programs of {release.version} compile unchanged")
+def check_examples() -> None:
+    """Compiles the release's examples with the current crates and the current C header."""
+    cargo(MIRROR, "check", "--keep-going", "--test=released-*")
+    in_c = list(UPGRADED.glob("drivers/c/examples/*.c"))
+    for source in in_c:
+        compiler = ["cc", "-std=c11", "-fsyntax-only", "-Wall", "-Werror"]
+        subprocess.run([*compiler, f"-I{ROOT}/drivers/c/include", source], check=True)
+    count = len(in_c) + sum(len(examples_of(crate)) for crate in members_of(UPGRADED))
+    print(f"{count} examples of {VERSION} compile")
 
 
 def cargo(workspace: Path, *arguments: str, **environment: str) -> str:
@@ -143,7 +105,7 @@ def cargo(workspace: Path, *arguments: str, **environment: str) -> str:
     return subprocess.check_output(command, cwd=ROOT, env=os.environ | environment, text=True)
 
 
-def write_mirror(releases: list[Release]) -> None:
+def write_mirror() -> None:
     """Writes a workspace of links to the current crates, and of packages for the released code."""
     shutil.rmtree(MIRROR, ignore_errors=True)
     MIRROR.mkdir(parents=True)
@@ -155,12 +117,10 @@ def write_mirror(releases: list[Release]) -> None:
     (MIRROR / "Cargo.toml").write_text(manifest)
 
     current = current_crates()
-    for release in releases:
-        for crate in crates_of(release):
-            if programs_of(crate):
-                write_programs(release, crate, current)
-            if crate["name"] == "tidings-cli":
-                write_command(release, crate)
+    for crate in members_of(UPGRADED):
+        if examples_of(crate):
+            write_examples(crate, current)
+    write_programs({crate["name"]: crate for crate in members_of(TREE)})
 
 
 def current_crates() -> dict[str, Path]:
@@ -168,29 +128,36 @@ def current_crates() -> dict[str, Path]:
     return {crate["name"]: MIRROR / folder_of(crate, ROOT) for crate in members_of(ROOT)}
 
 
-def write_programs(release: Release, crate: Metadata, current: dict[str, Path]) -> None:
-    """Writes a package that has a crate's programs as its tests, and uses the current crates."""
-    name = f"released-{release.commit}-{crate['name']}"
-    dependencies = list(crate["dependencies"])
-    if any(target["kind"] == ["lib"] for target in crate["targets"]):
-        dependencies.append({"name": crate["name"], "features": list(crate["features"])})
-    dependencies = [each | {"path": current.get(each["name"])} for each in dependencies]
+def write_examples(crate: Metadata, current: dict[str, Path]) -> None:
+    """Writes a package that has a crate's examples as its tests, and uses the current crates."""
+    name = f"released-{crate['name']}"
+    itself = {"name": crate["name"], "features": list(crate["features"])}
+    dependencies = [
+        each | {"path": current.get(each["name"])} for each in [*crate["dependencies"], itself]
+    ]
     targets = [
-        table("[test]", name=f"{name}-{each['kind'][0]}-{each['name']}", path=each["src_path"])
-        for each in programs_of(crate)
+        table("[test]", name=f"{name}-{each['name']}", path=each["src_path"])
+        for each in examples_of(crate)
     ]
     write_package(name, crate, dependencies, targets)
 
 
-def write_command(release: Release, crate: Metadata) -> None:
-    """Writes a package that has the command as its example, and uses the release's own crates."""
-    name = release.command.name
-    dependencies = [each for each in crate["dependencies"] if each["kind"] is None]
-    if release.is_at_least(EIGHTH):
-        # The valve uses the same compiled core, and needs its own TLS.
-        next(each for each in dependencies if each["name"] == "tidings")["features"].append("tls")
-    main = next(each["src_path"] for each in crate["targets"] if each["kind"] == ["bin"])
-    write_package(name, crate, dependencies, [table("[example]", name=name, path=main)])
+def write_programs(crates: dict[str, Metadata]) -> None:
+    """Writes a package that has the command and the logger as examples, with their own crates."""
+    command, embedded = crates["tidings-cli"], crates["tidings-embedded"]
+    dependencies = {each["name"]: each for each in command["dependencies"] if each["kind"] is None}
+    # The devices use the same compiled core, and need its own TLS.
+    dependencies["tidings"]["features"].append("tls")
+    for each in embedded["dependencies"]:
+        if each["name"] in ("embassy-futures", "embedded-storage-async", "tidings-embedded"):
+            dependencies[each["name"]] = each | {"kind": None}
+    targets = [
+        table("[example]", name=RELEASED.name, path=f"{TREE}/drivers/cli/src/main.rs"),
+        table(
+            "[example]", name=LOGGER.name, path=f"{TREE}/drivers/embedded/examples/logger/main.rs"
+        ),
+    ]
+    write_package(RELEASED.name, command, list(dependencies.values()), targets)
 
 
 def write_package(
@@ -226,32 +193,24 @@ def table(header: str, /, **keys: object) -> str:
     return f"[{header}]\n{''.join(lines)}"
 
 
-def programs_of(crate: Metadata) -> list[Metadata]:
-    return [each for each in crate["targets"] if each["kind"][0] in ("bin", "example", "test")]
+def examples_of(crate: Metadata) -> list[Metadata]:
+    """Returns the examples that are for users."""
+    if crate["publish"] == []:
+        return []
+    examples = [each for each in crate["targets"] if each["kind"] == ["example"]]
+    return [each for each in examples if each["name"] not in TOOLS]
 
 
-def crates_of(release: Release) -> list[Metadata]:
-    """Returns the core and the drivers of a release."""
-    if not release.tree.exists():
-        extract(release)
-    crates = members_of(release.tree)
-    return [crate for crate in crates if folder_of(crate, release.tree).parts[0] != "benches"]
-
-
-def extract(release: Release) -> None:
+def extract() -> None:
     archive = subprocess.run(
-        ["git", "archive", release.commit], cwd=ROOT, stdout=subprocess.PIPE, check=False
+        ["git", "archive", COMMIT], cwd=ROOT, stdout=subprocess.PIPE, check=False
     )
     if archive.returncode != 0:
-        sys.exit(f"commit {release.commit} is not in this clone: run `git fetch --unshallow`")
-    partial = release.tree.with_suffix(".partial")
+        sys.exit(f"commit {COMMIT} is not in this clone: run `git fetch --unshallow`")
+    partial = TREE.with_suffix(".partial")
     partial.mkdir(parents=True, exist_ok=True)
     subprocess.run(["tar", "-x"], cwd=partial, input=archive.stdout, check=True)
-    if release == SECOND:
-        # Its manifest has the version of the first release, and one lock file cannot hold both.
-        manifest = partial / "Cargo.toml"
-        manifest.write_text(manifest.read_text().replace('"0.1.0"', f'"{release.version}"'))
-    partial.rename(release.tree)
+    partial.rename(TREE)
 
 
 def members_of(workspace: Path) -> list[Metadata]:

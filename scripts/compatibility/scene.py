@@ -110,12 +110,15 @@ class Scene(ExitStack):
         self.scheme = scheme
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
         self.write("input", "".join(LINES))
-        # No other program can take this port while a server restarts. A server that also sets the
-        # option can still listen on it.
+        self.port = self.reserve_port()
+
+    def reserve_port(self) -> int:
+        """Returns a port that no other program can take while a server restarts on it."""
+        # A server that also sets the option can still listen on it.
         reserved = self.enter_context(socket.socket())
         reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         reserved.bind(("127.0.0.1", 0))
-        self.port: int = reserved.getsockname()[1]
+        return int(reserved.getsockname()[1])
 
     def write(self, name: str, text: str) -> None:
         (self.folder / name).write_text(text)

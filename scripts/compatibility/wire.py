@@ -5,67 +5,52 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
+import anycasts
 import history
 import rekeys
 import terms
-from releases import CURRENT, FIRST, NINTH, SIXTH, THIRD, Release
+from release import (
+    CURRENT,
+    DIRECTIONS,
+    RELEASED,
+)
 from scene import EXIT_REFUSED, LINES, Check, Scene, Station
 
 SCHEMES = ("tcp", "tls")
 
 
-def checks(release: Release) -> Iterator[Check]:
+def checks() -> Iterator[Check]:
     # These wait longest, so they start first.
-    if release == NINTH:
-        yield from rekeys.wire_checks(release)
-    old = release.command
-    names = {old: "released", CURRENT: "current"}
+    yield from rekeys.wire_checks()
+    names = {RELEASED: "released", CURRENT: "current"}
     for mix, scheme in itertools.product(itertools.product(names, repeat=3), SCHEMES):
         if len(set(mix)) > 1:
             roles = "{} publisher, {} station, {} subscriber".format(*map(names.get, mix))
-            yield f"{roles}, {scheme}", partial(check_exchange, old, scheme, *mix)
-    yield "released nodes at a current station's topic limit", partial(check_topic_limit, old)
-    if SIXTH.is_at_least(release):
-        yield "who at a released station", partial(check_no_presence, old)
-
-    # The first release has no mesh and no backbone.
-    pairs = [(CURRENT, CURRENT)] if release == FIRST else [(old, CURRENT), (CURRENT, old)]
-    for a, b in pairs:
-        stations = "current stations" if a == b else f"a {names[a]} and a {names[b]} station"
+            yield f"{roles}, {scheme}", partial(check_exchange, scheme, *mix)
+    yield "released nodes at a current station's topic limit", partial(check_topic_limit, RELEASED)
+    for _, a, b in DIRECTIONS:
+        stations = f"a {names[a]} and a {names[b]} station"
         for scheme in SCHEMES:
-            yield f"a mesh of {stations}, {scheme}", partial(check_mesh, old, a, b, scheme)
-        yield f"a backbone with {stations}", partial(check_backbone, old, a, b)
-    if release != FIRST:
-        yield from terms.wire_checks(release)
-    if release.is_at_least(THIRD):
-        yield from history.wire_checks(release)
+            yield f"a mesh of {stations}, {scheme}", partial(check_mesh, RELEASED, a, b, scheme)
+        yield f"a backbone with {stations}", partial(check_backbone, RELEASED, a, b)
+    yield from anycasts.checks()
+    yield from terms.wire_checks()
+    yield from history.wire_checks()
 
 
-def check_no_presence(released: Path) -> None:
-    with Scene() as scene:
-        who = scene.start(CURRENT, f"who --realm demo {scene.station(released).flag}")
-        who.expect(EXIT_REFUSED)
-        who.wait_for("not supported")
-
-
-def check_exchange(
-    released: Path, scheme: str, publisher: Path, station: Path, subscriber: Path
-) -> None:
+def check_exchange(scheme: str, publisher: Path, station: Path, subscriber: Path) -> None:
     """Sends sealed facts with keys that the release wrote. The subscriber stops and resumes."""
     with Scene(scheme) as scene:
-        member = scene.keygen(released, "node.key")
-        scene.keygen(released, "station.key")
-        scene.run(released, "group keygen demo/acme group.keys")
+        member = scene.keygen(RELEASED, "node.key")
+        scene.keygen(RELEASED, "station.key")
+        scene.run(RELEASED, "group keygen demo/acme group.keys")
         scene.write("sources.toml", f'[[realm]]\nname = "demo"\nmembers = ["{member}"]\n')
         at = scene.station(station, "--key station.key").flag
         shared = f"demo/acme/lines --keys group.keys {at}"
         sub = f"{shared} --resume resume --count 100"
         first = scene.subscribe(subscriber, f"{sub} --from members --sources sources.toml")
         pub = scene.start(publisher, f"pub {shared} --key node.key --rate 400")
-        # The first release holds only 64 facts while it looks a member up, so one fact goes ahead.
-        pub.send(LINES[0])
-        first.wait_for(LINES[0])
-        pub.send("".join(LINES[1:]))
+        pub.send("".join(LINES))
         pub.end_input()
         first.expect(stdout="".join(LINES[:100]))
         # The publisher's version takes over, so position files cross versions in both directions.
@@ -80,7 +65,7 @@ def check_topic_limit(node: Path) -> None:
         at = scene.station(CURRENT, "--config station.toml").flag
         scene.subscribe(node, f"demo/** --from open {at}")
         for topic, code in [("a", 0), ("b", 0), ("c", EXIT_REFUSED)]:
-            # From 0.1.2 on, a publisher resends after this refusal until its wait is over.
+            # A publisher resends after this refusal until its wait is over.
             scene.start(node, f"pub demo/{topic} hello --wait 5s {at}").expect(code)
 
 

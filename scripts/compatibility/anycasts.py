@@ -1,0 +1,100 @@
+"""Sends anycasts between versions. Every subscriber of the release is a worker."""
+
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+import steps
+from release import CURRENT, DIRECTIONS, RELEASED
+from scene import EXIT_REFUSED, LINES, Check, Failure, Process, Scene, Station
+from terms import wait_until
+
+SUB = "sub demo/jobs --from open"
+
+
+def checks() -> Iterator[Check]:
+    for name, one, other in DIRECTIONS:
+        yield f"a watcher takes no job from a {name} worker", partial(check_watcher, one, other)
+        yield f"anycasts in a mesh that a {name} station joins", partial(check_mesh, other, one)
+    yield "a watcher prints the jobs that a released station gives it", check_released_station
+    yield "anycasts on a backbone with both versions", check_backbone
+
+
+def check_watcher(worker: Path, publisher: Path) -> None:
+    """A current station gives every job to the worker, and refuses one while there is none."""
+    with Scene() as scene:
+        station = scene.station(CURRENT)
+        watcher = start_reader(scene, CURRENT, SUB, station)
+        scene.start(CURRENT, f"pub demo/jobs --one -m early {station.flag}").output(EXIT_REFUSED)
+        workers = [start_worker(scene, worker, station)]
+        send_jobs(scene, publisher, station)
+        expect_shared(workers, LINES)
+        expect_no_job(watcher)
+
+
+def check_released_station() -> None:
+    """The station knows no roles, so a job would be lost if the watcher dropped its share."""
+    with Scene() as scene:
+        station = scene.station(RELEASED)
+        readers = [start_worker(scene, binary, station) for binary in (RELEASED, CURRENT)]
+        readers.append(start_reader(scene, CURRENT, SUB, station))
+        for publisher in (RELEASED, CURRENT):
+            send_jobs(scene, publisher, station)
+        expect_shared(readers, 2 * LINES)
+
+
+def check_mesh(first: Path, second: Path) -> None:
+    with Scene() as scene:
+        stations = dict(zip((first, second), scene.mesh(first, second), strict=True))
+        share_jobs(scene, stations[RELEASED], stations[CURRENT])
+
+
+def check_backbone() -> None:
+    with Scene() as scene:
+        flags = scene.backbone()
+        old = scene.station(RELEASED, flags)
+        old.wait_for("listening on")  # The first station creates the streams.
+        share_jobs(scene, old, scene.station(CURRENT, flags))
+
+
+def share_jobs(scene: Scene, old: Station, new: Station) -> None:
+    """Jobs cross to the only worker, which is at each station in turn, past a watcher."""
+    watcher = start_reader(scene, CURRENT, SUB, new)
+    for source, sink in [(new, old), (old, new)]:
+        for worker, publisher in [(RELEASED, CURRENT), (CURRENT, RELEASED)]:
+            process = start_worker(scene, worker, sink)
+            send_jobs(scene, publisher, source)
+            expect_shared([process], LINES)
+            process.stop()
+    expect_no_job(watcher)
+
+
+def start_worker(scene: Scene, binary: Path, station: Station) -> Process:
+    line = SUB if binary == RELEASED else steps.WORKER.apply(SUB)
+    return start_reader(scene, binary, line, station)
+
+
+def start_reader(scene: Scene, binary: Path, line: str, station: Station) -> Process:
+    reader = scene.start(binary, f"{line} {station.flag}")
+    reader.wait_for("carried by [1-9]")
+    return reader
+
+
+def send_jobs(scene: Scene, publisher: Path, station: Station) -> None:
+    scene.run(publisher, f"pub demo/jobs input --one --rate 400 {station.flag}")
+
+
+def expect_shared(readers: list[Process], jobs: list[str]) -> None:
+    """Expects each job once, and a share for each reader."""
+
+    def shares() -> list[list[str]]:
+        return [reader.stdout.read_text().splitlines(keepends=True) for reader in readers]
+
+    wait_until(f"{len(jobs)} jobs have arrived", lambda: sum(map(len, shares())) >= len(jobs))
+    if sorted(job for share in shares() for job in share) != sorted(jobs) or not all(shares()):
+        raise Failure(f"{len(jobs)} jobs gave the shares {[len(share) for share in shares()]}")
+
+
+def expect_no_job(watcher: Process) -> None:
+    if watcher.stdout.read_text():
+        raise watcher.failure("has taken a job")

@@ -1,0 +1,41 @@
+"""The changelog's upgrade steps, as edits of the release's examples and command lines.
+
+Nothing else may change what the release has shown its users. A step fails if the changelog does not
+give it, or if it finds nothing to change.
+"""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from scene import Failure
+
+CHANGELOG = Path(__file__).resolve().parents[2] / "CHANGELOG.md"
+
+
+@dataclass(frozen=True)
+class Step:
+    # Words of the step, from the changelog's section for the coming release.
+    words: str
+    old: str
+    new: str
+
+    def apply(self, text: str) -> str:
+        coming_release = CHANGELOG.read_text().split("\n## ")[1]
+        if self.words not in " ".join(coming_release.split()):
+            raise Failure(f"the changelog has no upgrade step with the words {self.words!r}")
+        if self.old not in text:
+            raise Failure(f"the step {self.words!r} no longer applies: {self.old!r} is missing")
+        return text.replace(self.old, self.new)
+
+
+KEEP_KEYS = Step("--keep-keys", "distributor run", "distributor run --keep-keys 70m")
+TERMS = Step("--terms", " --terms", "")
+WORKER = Step("--worker", "sub ", "sub --worker ")
+
+# The release's files that this version breaks on purpose, each with its step.
+BROKEN_EXAMPLES: list[tuple[str, Step]] = []
+
+
+def upgrade_examples(tree: Path) -> None:
+    for name, step in BROKEN_EXAMPLES:
+        (tree / name).write_text(step.apply((tree / name).read_text()))
