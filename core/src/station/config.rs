@@ -81,6 +81,8 @@ pub struct StationConfig {
     kept: BTreeMap<RealmId, Stored>,
     pub(super) kept_values: BTreeMap<RealmId, KeptValues>,
     keep_quota: Option<u64>,
+    /// Whether the station only tries out its stores.
+    pub(super) is_drill: bool,
     pub(crate) interest_interval: Duration,
     pub(crate) batch_signatures: bool,
     pub(super) slow_subscribers: SlowSubscribers,
@@ -108,6 +110,7 @@ impl StationConfig {
             kept: BTreeMap::new(),
             kept_values: BTreeMap::new(),
             keep_quota: None,
+            is_drill: false,
             interest_interval: Duration::from_millis(50),
             batch_signatures: false,
             slow_subscribers: SlowSubscribers::default(),
@@ -362,6 +365,7 @@ impl StationConfig {
             external: self.backbone_realms(),
             history: self.history.clone(),
             kept: self.kept.clone(),
+            is_drill: self.is_drill,
             kept_values: self.kept_values.clone(),
             max_entry: self
                 .backbone

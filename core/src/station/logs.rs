@@ -55,6 +55,8 @@ pub(super) struct LogChoice {
     pub(super) history: BTreeMap<RealmId, Duration>,
     /// The realms on the station's own disk.
     pub(super) kept: BTreeMap<RealmId, Stored>,
+    /// Whether the station only tries those out, and leaves the mark of a backup in place.
+    pub(super) is_drill: bool,
     pub(super) kept_values: BTreeMap<RealmId, KeptValues>,
     /// The longest entry that an external log accepts, in bytes.
     pub(super) max_entry: usize,
@@ -125,7 +127,7 @@ impl Logs {
             KeptLog::new(
                 now,
                 realm,
-                stored,
+                (stored, choice.is_drill),
                 choice.kept_values.get(&realm).unwrap_or(&no_values),
                 budget,
                 Usage::new(choice.quota),

@@ -2,6 +2,7 @@
 
 use tidings::embedded::{Config, Node, Sources, Storage, SubscriptionId};
 use tidings::sim::{ScriptedStation, entropy};
+use tidings::store::Request;
 use tidings::wire::Draft;
 use tidings::{Duration, Now, Publish, RealmId};
 
@@ -95,6 +96,27 @@ fn a_damaged_entry_causes_one_gap_and_the_rest_arrives() {
     restart_station(&mut device);
     wake(&mut device, &saved);
     assert_eq!(device.run(1000), ["resumed", "gap damaged", "1 historic"]);
+}
+
+#[test]
+fn a_restore_causes_one_gap_whether_or_not_the_node_had_read_beyond_the_backup() {
+    for is_beyond in [false, true] {
+        let mut device = Device::keeping(REALM, with_history());
+        let id = device.subscribe(TOPIC, Sources::Open);
+        let mut backup = device.store.clone().unwrap();
+        backup.serve(Request::Commit(backup.contents().mark_copy().unwrap()));
+        if is_beyond {
+            device.client_publishes(0, "lost");
+            assert_eq!(device.run(1000), ["1"]);
+        }
+        let saved = sleep(&mut device, id, with_history());
+        wait(&mut device, 60);
+        device.store = Some(backup);
+        restart_station(&mut device);
+        wake(&mut device, &saved);
+        let expected = ["resumed", "gap restored"];
+        assert_eq!(device.run(40_000), expected[usize::from(is_beyond)..]);
+    }
 }
 
 #[test]

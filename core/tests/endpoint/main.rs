@@ -20,6 +20,7 @@ mod positions;
 mod presence;
 mod random;
 mod random_faults;
+mod restores;
 mod rules;
 mod script;
 mod serving;

@@ -15,7 +15,7 @@ use super::{Sender, Timer, Upstream, UpstreamEvent, UpstreamRefusal, offset};
 use crate::base::time::{Duration, Now, WallMs};
 use crate::client::types::{Origin, UpstreamId};
 use crate::code::{CloseReason, GapReason, SubscribeRefusal};
-use crate::inbound::continuity::{Accepted, Advance, ContinuityEvent, Resume, Skip, read_by};
+use crate::inbound::continuity::{Accepted, Advance, Resume, Skip, read_by};
 use crate::link::backoff::Backoff;
 use crate::link::wait::{LinkClock, Wait};
 use crate::wire::{self, Frame, History};
@@ -93,6 +93,9 @@ impl Upstream {
             .and_then(|mesh| mesh.replace(accepted.mesh));
         // An earlier run's mesh may return at any station that has not accepted yet.
         let awaits_others = meshes.contains(&None);
+        let cause = request
+            .history
+            .and(continuity.resume_cause(from.peer, frame));
         let event = match predecessor {
             Some(predecessor) => continuity.handle_accepted_after(now, accepted, *predecessor),
             None if replays_since.is_some() && accepted.resume == Resume::None => {
@@ -101,6 +104,7 @@ impl Upstream {
             None if awaits_others => continuity.handle_accepted_first(now, accepted),
             None => continuity.handle_accepted(now, accepted),
         };
+        let event = event.map(|event| event.with_cause(cause));
         if accepted.resume == Resume::None && (is_first || replays_since.is_some()) {
             continuity.cover_from_start(from.link);
         }
@@ -283,14 +287,11 @@ impl Upstream {
             if let Some(mesh) = subscription.requests.get(&link).and_then(|r| r.backbone) {
                 subscription.continuity.assume_lag(&mesh);
             }
-            let mut event = subscription.continuity.handle_skipped(now, link, skip);
+            let event = subscription.continuity.handle_skipped(now, link, skip);
             if let Some(request) = subscription.requests.get_mut(&link) {
                 request.has_skipped |= event.is_none();
             }
-            if let (Some(ContinuityEvent::Gap { reason, .. }), Some(cause)) = (&mut event, cause) {
-                *reason = cause;
-            }
-            self.continuity_changed(id, event);
+            self.continuity_changed(id, event.map(|event| event.with_cause(cause)));
         }
     }
 

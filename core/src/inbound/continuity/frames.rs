@@ -5,12 +5,12 @@
 //! that ends short of that number into a `Skip`, so that the loss is handled like one that the
 //! station has reported.
 
-use super::{Accepted, Advance, CarrierSlot, Continuity, Resume, Skip};
+use super::{Accepted, Advance, CarrierSlot, Continuity, ContinuityEvent, Resume, Skip};
 use crate::base::time::Now;
 use crate::code::{GapReason, SkipReason};
 use crate::link::Peer;
 use crate::wire::capability::{CHECKED_POSITIONS, HISTORY};
-use crate::wire::{Position, ResumeOutcome, Skipped, Subscribed};
+use crate::wire::{ANY_PEER, LOST_ENTRIES, Position, ResumeOutcome, Skipped, Subscribed};
 
 impl<L> Accepted<L> {
     /// `since` is the earliest time at which the station can have sent the frame.
@@ -33,7 +33,8 @@ impl<L> Accepted<L> {
 impl Skip {
     /// The frame's ages count from when it was sent, which is no earlier than `sent_after`.
     pub(crate) fn from_frame(now: Now, sent_after: Now, frame: &Skipped) -> Self {
-        let at_peer = frame.reason == SkipReason::PeerInterrupted;
+        let at_peer = frame.reason == SkipReason::PeerInterrupted
+            && !matches!(frame.peer, Some(LOST_ENTRIES | ANY_PEER));
         Self {
             from: frame.from.saturating_add(age_ms(now, sent_after)),
             to: frame.to,
@@ -44,11 +45,16 @@ impl Skip {
 
     /// The reason that replaces `station_skipped` in the gap, if the frame shows a more exact one.
     pub(crate) fn cause(frame: &Skipped, station: &Peer, reads_history: bool) -> Option<GapReason> {
-        let may_keep_on_disk = station.capabilities & (HISTORY | CHECKED_POSITIONS) == HISTORY;
         match frame.reason {
+            SkipReason::PeerInterrupted => match frame.peer {
+                Some(LOST_ENTRIES) => Some(GapReason::Restored),
+                _ => Some(GapReason::PeerInterrupted),
+            },
             SkipReason::Expired if reads_history => Some(GapReason::Expired),
             // A ring in memory counts what it overwrites, so a loss without a count is from a disk.
-            SkipReason::Overrun if may_keep_on_disk && frame.count == 0 => Some(GapReason::Damaged),
+            SkipReason::Overrun if may_keep_on_disk(station) && frame.count == 0 => {
+                Some(GapReason::Damaged)
+            }
             _ => None,
         }
     }
@@ -79,6 +85,18 @@ impl ReplayOwed {
 }
 
 impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
+    /// The reason that replaces `expired` in the gap of a failed resume, if `frame` shows a more
+    /// exact one. Call it before the acceptance, and only for a request for history.
+    ///
+    /// A log that has removed nothing after a position, and yet does not know it, has lost it.
+    pub(crate) fn resume_cause(&self, station: &Peer, frame: &Subscribed) -> Option<GapReason> {
+        let ResumeOutcome::Expired { oldest } = frame.resume else {
+            return None;
+        };
+        let is_lost = oldest.saturating_sub(1) <= self.position_of(&station.id)?.offset;
+        (is_lost && may_keep_on_disk(station)).then_some(GapReason::Restored)
+    }
+
     /// Replaces a link's position. Returns `None` if the link does not carry.
     pub(crate) fn handle_checkpoint(&mut self, link: L, position: Position) -> Option<()> {
         self.carrier_mut(link)?.position = position;
@@ -94,6 +112,20 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
             since: carrier.level(),
         })
     }
+}
+
+impl ContinuityEvent {
+    /// Gives a gap the reason `cause`, if there is one.
+    pub(crate) fn with_cause(mut self, cause: Option<GapReason>) -> Self {
+        if let (Self::Gap { reason, .. }, Some(cause)) = (&mut self, cause) {
+            *reason = cause;
+        }
+        self
+    }
+}
+
+fn may_keep_on_disk(station: &Peer) -> bool {
+    station.capabilities & (HISTORY | CHECKED_POSITIONS) == HISTORY
 }
 
 /// The time since `then` in milliseconds, rounded up, by the clock that shows more.

@@ -263,8 +263,10 @@ impl<'a> Subscription<'a> {
                 // raise the level of history.
                 let since = self.history_start(&arrival.link).unwrap_or(sent_after);
                 let accepted = Accepted::from_frame((), arrival.link.station, since, frame);
+                let cause = self.continuity.resume_cause(arrival.link.station, frame);
+                let cause = cause.filter(|_| self.scope == Scope::History);
                 let event = self.continuity.handle_accepted(now, accepted);
-                self.notify(event);
+                self.notify(event.map(|event| event.with_cause(cause)));
             }
             Frame::Refused(frame) => self.handle_refused(now, frame.reason),
             Frame::Skipped(frame) if self.is_carried() => {
@@ -272,7 +274,8 @@ impl<'a> Subscription<'a> {
                 self.is_counted &= !reads_history || frame.count > 0 || frame.peer.is_some();
                 let cause = Skip::cause(frame, link.station, reads_history);
                 let skip = Skip::from_frame(now, sent_after, frame);
-                self.skip(now, &skip, cause.filter(|_| link.has_history));
+                let is_known = link.has_history || frame.peer.is_some();
+                self.skip(now, &skip, cause.filter(|_| is_known));
             }
             Frame::Checkpoint(frame) => self.continuity.handle_checkpoint((), frame.position)?,
             Frame::Event(event) => advance = self.continuity.handle_event((), event.offset)?,
@@ -326,11 +329,8 @@ impl<'a> Subscription<'a> {
 
     /// Reports a gap. `cause` replaces the usual reason.
     fn skip(&mut self, now: Now, skip: &Skip, cause: Option<GapReason>) {
-        let mut event = self.continuity.handle_skipped(now, (), skip);
-        if let (Some(ContinuityEvent::Gap { reason, .. }), Some(cause)) = (&mut event, cause) {
-            *reason = cause;
-        }
-        self.notify(event);
+        let event = self.continuity.handle_skipped(now, (), skip);
+        self.notify(event.map(|event| event.with_cause(cause)));
     }
 
     fn notify(&mut self, event: Option<ContinuityEvent>) {

@@ -12,6 +12,9 @@
 //! back to an older state reports a gap. A value that a load drops by its date is not absent, so
 //! the old one stays, and a jump of the wall clock starts another load.
 //!
+//! A station sends a gap with every load that has a value from before a *hole* in its log, as after
+//! a restore. The view reports each hole once, and that gap also stands for the topics that go back.
+//!
 //! After a move to another station, a value may be absent or older only because that station has
 //! yet to copy it from a peer. The load then waits for `COPY_PATIENCE`. If the copy may still be to
 //! come after that, the view reports a gap with the change.
@@ -50,6 +53,8 @@ const LONGEST_SILENCE: Duration = Duration::from_secs(14);
 /// How long a load waits for its station to copy the values that another station had.
 const COPY_PATIENCE: Duration = Duration::from_secs(2);
 const MAX_LOSSES: usize = 64;
+/// Frames carry ages, so their delay can date the end of one hole this much later, in ms.
+const HOLE_MARGIN_MS: u64 = 1000;
 
 /// What a view needs from its client.
 pub(crate) trait Surroundings {
@@ -124,6 +129,12 @@ pub struct View {
     is_accepted: bool,
     /// Whether the view has changed its station since a load last ended.
     has_moved: bool,
+    /// Whether the present load reads the same station as the last one.
+    is_reload: bool,
+    /// The view has reported this station's holes that ended up to this time.
+    holes_until: Option<WallMs>,
+    /// Whether the present load has reported a hole.
+    has_new_hole: bool,
     held: HeldValues,
     feed: Option<SubscriptionId>,
     question: Option<SubscriptionId>,
@@ -193,6 +204,9 @@ impl View {
             reached: None,
             is_accepted: false,
             has_moved: false,
+            is_reload: false,
+            holes_until: None,
+            has_new_hole: false,
             held: HeldValues::new(limits.held_bytes),
             feed: None,
             question: None,
@@ -231,9 +245,11 @@ impl View {
             }
         }
         let copies_at = self.await_copies(now, client);
-        if let Some(since) = self.values.take_loss() {
+        let is_reported = self.has_new_hole && self.is_reload;
+        if let Some(since) = self.values.take_loss().filter(|_| !is_reported) {
             self.report_gap(since, now.wall);
         }
+        self.has_new_hole &= self.phase == Phase::Loading;
         let links = client.live_links();
         self.update_feed(now, client, &links);
         let round_at = self.update_refusals(now, client);
@@ -266,7 +282,10 @@ impl View {
             if earlier.is_some_and(|(id, offset)| id == station && offset > start) {
                 self.values.set_log_shorter(true);
             }
-            self.has_moved |= earlier.is_some_and(|(id, _)| id != station);
+            if earlier.is_some_and(|(id, _)| id != station) {
+                (self.has_moved, self.holes_until) = (true, None);
+            }
+            self.is_reload = earlier.is_some() && !self.has_moved;
             self.is_accepted = true;
         }
     }
@@ -389,6 +408,11 @@ impl View {
             }
             _ if !notice.is_loss() => {}
             _ if is_feed && self.phase != Phase::Loading => self.fall_behind(now),
+            Notice::Gap {
+                reason: GapReason::Restored | GapReason::PeerInterrupted,
+                to,
+                ..
+            } => self.handle_hole(now, to, notice),
             // A fact that has expired on its way may be a last value by now. If the next load
             // has such a loss too, a clock is wrong.
             Notice::Dropped {
@@ -402,6 +426,16 @@ impl View {
                 self.report(notice);
                 self.retry_later(now);
             }
+        }
+    }
+
+    /// Reports a hole that has ended at `end`, unless an earlier load has reported it.
+    fn handle_hole(&mut self, now: Now, end: WallMs, gap: Box<Notice>) {
+        if self.holes_until < Some(end) {
+            self.holes_until = Some(end.saturating_add(HOLE_MARGIN_MS).max(now.wall));
+            self.has_new_hole = true;
+            self.report(gap);
+            self.retry_later(now);
         }
     }
 
@@ -498,6 +532,7 @@ impl View {
     /// Loads everything again at once, because the clock has decided what the last load dropped.
     pub(crate) fn handle_clock_jump(&mut self, now: Now) {
         (self.phase, self.pause, self.had_outdated) = (Phase::Behind, FIRST_PAUSE, false);
+        self.holes_until = self.holes_until.filter(|until| *until <= now.wall);
         self.reload_by(now.mono);
     }
 
@@ -538,7 +573,10 @@ impl View {
 
     /// Reports that topics have gone back. A gap that the application has not taken grows instead.
     fn report_gap(&mut self, since: WallMs, now: WallMs) {
-        let reason = GapReason::Expired;
+        let reason = match self.is_reload {
+            true => GapReason::Restored,
+            false => GapReason::Expired,
+        };
         let is_same =
             |it: &mut Box<_>| matches!(**it, Notice::Gap { reason: r, .. } if r == reason);
         let waiting = self.losses.pop_back_if(is_same);
@@ -587,7 +625,7 @@ impl View {
                 self.refusal = None;
             }
             (self.phase, self.reload_at) = (Phase::Loading, None);
-            (self.has_unopened, self.is_accepted) = (false, false);
+            (self.has_unopened, self.is_accepted, self.has_new_hole) = (false, false, false);
             self.refusals = Refusals::default();
             self.held.clear();
             self.values.begin_load(now.wall);

@@ -19,6 +19,18 @@ pub fn start_without_records(config: StationConfig) -> StationConfig {
     config.start_without_records()
 }
 
+/// Makes the run a *drill*, which only tries out a backup. The stores keep their marks, so readers
+/// get no gap before a later run starts on that copy.
+pub fn drill(mut config: StationConfig, is_drill: bool) -> StationConfig {
+    config.is_drill = is_drill;
+    config
+}
+
+/// Whether the run is a [`drill`].
+pub fn is_drill(config: &StationConfig) -> bool {
+    config.is_drill
+}
+
 /// Lets the waiting handshakes continue.
 pub fn finish_start(station: &mut Station) {
     station.finish_start();

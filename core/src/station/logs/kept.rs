@@ -11,6 +11,9 @@
 //! empty commit every `RETRY_AFTER`. It repeats a failed read after the same wait, whereas a
 //! damaged entry gives its readers a gap. The operator gets a diagnostic in all three cases.
 //!
+//! A backup marks its copy of the log. A station that starts on such a copy replaces the mark with
+//! a *hole*, which gives readers a gap, unless the start is a *drill* that only tries the copy out.
+//!
 //! `log` is where publications and cursors enter, `commit` stores, `readers` reads, and `sources`
 //! copies from other stations. `timeline` explains all of the log's dates: stored times, folds,
 //! setbacks, horizons and floors.
@@ -18,6 +21,7 @@
 mod appends;
 mod commit;
 mod contents;
+mod doubt;
 mod format;
 mod log;
 mod pages;
@@ -40,7 +44,8 @@ use alloc::vec::Vec;
 
 use self::appends::Appends;
 use self::commit::{CommitResult, Committing};
-use self::format::{Notes, OWN, State};
+use self::doubt::Doubt;
+use self::format::{LOST, Notes, OWN, State};
 use self::pruning::Pruning;
 use self::reader::View;
 use self::readers::{Readers, Turn};
@@ -115,6 +120,11 @@ pub(in crate::station) struct KeptLog {
     extent: Extent,
     /// The notes that the store has.
     notes: Notes,
+    /// The doubt that readers see, which the store may not have yet.
+    doubt: Option<Doubt>,
+    is_drill: bool,
+    /// Whether this run has started on a backup, and is no drill.
+    is_restored: bool,
     timeline: Timeline,
     pruning: Pruning,
     pub(super) usage: Usage,
@@ -145,7 +155,7 @@ impl KeptLog {
     pub(super) fn new(
         now: Now,
         realm: RealmId,
-        stored: &Stored,
+        (stored, is_drill): (&Stored, bool),
         values: &KeptValues,
         budget: usize,
         mut usage: Usage,
@@ -163,7 +173,9 @@ impl KeptLog {
         sources
             .holes
             .add(OWN, state.notes.was_unkept.then_some(newest.min(now.wall)));
-        Self {
+        let restored = state.notes.copied.filter(|_| !is_drill);
+        sources.holes.add(LOST, restored.map(|at| at.min(now.wall)));
+        let mut log = Self {
             status: KeptRealm {
                 realm,
                 retention: stored.retention,
@@ -182,6 +194,9 @@ impl KeptLog {
             },
             extent: *extent,
             timeline: Timeline::new(now, state.notes.times.clone(), extent),
+            doubt: state.notes.doubt,
+            is_drill,
+            is_restored: restored.is_some(),
             notes: state.notes,
             pruning,
             usage,
@@ -199,7 +214,9 @@ impl KeptLog {
             is_commit_due,
             check_at: extent.oldest_at.map(|_| now.mono),
             max_commit: (budget / 2).min(MAX_COMMIT),
-        }
+        };
+        log.update_doubt(now.wall);
+        log
     }
 
     pub(in crate::station) fn realm(&self) -> RealmId {
@@ -252,6 +269,7 @@ impl KeptLog {
                 .map(|peers| unread().fold(peers, WallMs::min)),
             sources: &self.sources,
             is_all_committed: self.appends.last() == self.extent.last,
+            doubt: self.doubt.as_ref(),
         };
         (&mut self.readers, view)
     }

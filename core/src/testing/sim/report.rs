@@ -249,6 +249,7 @@ const KEPT: &[(&str, &str)] = &[
     ("fault", Fault::ShortRetention.text()),
     ("fault", Fault::StationRetired.text()),
     ("fault", Fault::WriteLost.text()),
+    ("gap", "restored"),
     ("notice", "caught_up"),
     ("notice", "outstanding"),
 ];

@@ -13,6 +13,7 @@ mod backbone;
 pub(super) mod folder;
 pub(super) mod last_start;
 mod listing;
+mod lost_data;
 mod member_log;
 mod own_station;
 #[cfg(unix)]
@@ -22,7 +23,6 @@ mod setup;
 pub(super) mod station_file;
 pub(super) mod untrusted;
 
-use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -34,7 +34,6 @@ use tidings::record::Record;
 use tidings::store::Retention;
 use tidings::topic;
 use tidings_common::files::KeyStore;
-use tidings_common::internal::RECORDS_FILE;
 use tidings_common::{RecordStore, StateFile};
 use tidings_tokio::StationServer;
 
@@ -111,7 +110,7 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     let (mut settings, mut stored) = (flags.clone().into_settings()?, Vec::new());
     let mut store = None;
     if let Some(data) = &settings.admission.data {
-        warn_if_records_are_lost(&folder, data);
+        lost_data::check(&folder, data, &settings.keep)?;
         (store, stored) = store_revocations(&realm, data)?;
     } else {
         // The backbone has these already, so they are no news for the log.
@@ -351,17 +350,6 @@ fn keep_ports(flags: &mut StationArgs, saved: &StationPart) {
         && address.port() == 0
     {
         address.set_port(saved.port());
-    }
-}
-
-/// A folder with members and without records comes from a copy that left the data folder out.
-fn warn_if_records_are_lost(folder: &Folder, data: &Path) {
-    let mut members = fs::read_dir(folder.members()).into_iter().flatten();
-    if members.next().is_some() && !data.join(RECORDS_FILE).exists() {
-        log(format_args!(
-            "warning: {folder} has members, but {} has no records. if this is a restored copy, later revocations are lost. revoke those members again",
-            data.display(),
-        ));
     }
 }
 

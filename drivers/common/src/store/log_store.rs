@@ -105,6 +105,8 @@ mod buckets;
 #[cfg(feature = "data")]
 pub(super) mod check;
 mod commit;
+#[cfg(feature = "data")]
+pub(crate) mod copies;
 mod entries;
 mod error;
 mod file;

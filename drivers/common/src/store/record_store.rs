@@ -8,6 +8,7 @@
 //! Each batch of changes is one transaction. If it fails, the store logs the cause, shows it in
 //! `RecordStoreHealth`, and opens the database again for the next write.
 
+pub(crate) mod backup_date;
 #[cfg(feature = "data")]
 pub(super) mod check;
 mod copy;
@@ -144,6 +145,11 @@ impl RecordStore {
     ///
     /// From now on, a thread copies the store whenever a backup asks for it.
     pub fn configure(&mut self, config: StationConfig) -> StationConfig {
+        if !tidings::internal::is_drill(&config) {
+            let database = self.database.lock().unwrap_or_else(PoisonError::into_inner);
+            // If this fails, the next start only repeats its warning about the backup.
+            drop(database.as_ref().map(backup_date::clear));
+        }
         if self.responder.is_none() {
             let database = Arc::clone(&self.database);
             self.responder = Responder::start(&self.path, move |job| copy::write(&database, job));

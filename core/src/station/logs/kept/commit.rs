@@ -60,12 +60,15 @@ impl KeptLog {
         let mut new_notes = None;
         if self.is_writable() {
             let (stamp, horizon) = (self.timeline.stamp(now.wall), self.horizon(now.wall));
-            let holes = core::mem::take(&mut self.sources.holes.0);
+            self.update_doubt(now.wall);
+            let holes = self.sources.holes.take();
             commit.entries = self.appends.close(stamp, horizon, holes);
             let notes = Notes {
                 times: self.timeline.to_store(self.appends.last_at()),
                 retention: Some(self.status.retention),
                 was_unkept: false,
+                copied: self.notes.copied.filter(|_| self.is_drill),
+                doubt: self.doubt,
             };
             let is_changed = notes != self.notes || !self.has_run_id && !commit.entries.is_empty();
             let sources = self
@@ -159,13 +162,15 @@ impl KeptLog {
         commit: Committing,
         effects: &mut Vec<Effect>,
     ) -> Staged {
+        let was_copy = self.notes.copied.is_some();
         if let Some(notes) = commit.notes {
             self.notes = notes;
         }
         let staged = self.appends.finish();
         self.sources.finish_commit();
         // A peer that has revealed lost entries gets its answer once their hole is stored.
-        if !self.sources.holes.0.contains_key(&LOST) && self.readers.release() {
+        let is_revealed = !self.sources.holes.contains(LOST) && self.readers.release();
+        if is_revealed || was_copy && self.notes.copied.is_none() {
             effects.push(Effect::Report(DeliveryGap, "log_lost_entries"));
         }
         if !staged.entries.is_empty() {
@@ -229,6 +234,9 @@ impl KeptLog {
             snapshots.abandon();
         }
         let both = self.appends.abandon(self.status.extent.last);
+        if let Some(doubt) = &mut self.doubt {
+            doubt.through = doubt.through.min(self.status.extent.last);
+        }
         let lost_since = both.iter().filter_map(|staged| staged.horizon).min();
         for staged in both {
             for (entry, _, origin) in staged.entries {
@@ -237,7 +245,7 @@ impl KeptLog {
                     self.usage.refund(charge);
                 }
                 match Content::parse(&entry.bytes).map(|content| content.kind) {
-                    Some(Kind::Hole(peer, from)) => self.sources.holes.add(peer, Some(from)),
+                    Some(Kind::Hole(peer, from)) => self.sources.holes.queue(peer, from),
                     Some(Kind::Publication(lost)) => {
                         effects.push(Effect::Forget(entry.bytes.slice_ref(lost.object)));
                     }

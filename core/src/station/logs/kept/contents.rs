@@ -3,13 +3,13 @@
 //!
 //! A kept log's entries and state are opaque to its store, and their layout is private to
 //! `format.rs`. These methods of the public types in `store` decode the few things that a store or
-//! a tool needs, such as the last retention and the order of two publications. One method also
-//! builds the write which records that the station runs without storing this realm, so that later
-//! readers learn of the gap.
+//! a tool needs, such as the last retention and the order of two publications. Two methods also
+//! build the writes which record that the log is a copy, or that the station runs without storing
+//! this realm, so that later readers learn of the gap.
 
 use alloc::vec::Vec;
 
-use super::format::{Content, Kind, State};
+use super::format::{Content, Kind, Notes, State};
 use crate::WallMs;
 use crate::crypto::Profile;
 use crate::store::{Commit, Contents, DatedRank, Entry, Retention};
@@ -44,8 +44,25 @@ impl Contents {
     ///
     /// `None` if the state is not one that this release has written or can read.
     pub fn mark_unkept(&self) -> Option<Commit> {
+        self.change_notes(|notes| notes.was_unkept = true)
+    }
+
+    /// Returns the commit which records that this log is a copy, and so may lack later entries.
+    /// Apply it to a backup, never to the original. When a station starts on the copy, readers get
+    /// a gap with the reason [`Restored`](crate::code::GapReason::Restored). The commit removes
+    /// nothing.
+    ///
+    /// `None` if the state is not one that this release has written or can read.
+    pub fn mark_copy(&self) -> Option<Commit> {
+        self.change_notes(|notes| {
+            let newest = (notes.times).earliest_from(self.extent.last, self.extent.last_at);
+            notes.copied.get_or_insert(newest);
+        })
+    }
+
+    fn change_notes(&self, change: impl FnOnce(&mut Notes)) -> Option<Commit> {
         let mut state = State::parse(&self.state)?;
-        state.notes.was_unkept = true;
+        change(&mut state.notes);
         Some(Commit {
             entries: Vec::new(),
             state: Some(state.encode()),

@@ -47,22 +47,27 @@
 //! | 5 | 3 | A station ran on the folder without keeping the realm | 0 | 0 |
 //! | 6 | 0 | Extends the preceding source | The newest entry from that peer | Its `Standing` |
 //! | 7 | 0 | The preceding retention refuses publications when full | 0 | 0 |
+//! | 8 | 0 | The log is a backup | The time of its newest entry | 0 |
+//! | 9 | 0 | Last values may be outdated (`doubt.rs`) | The last affected entry | Since when |
+//! | 10 | 0 | Extends the preceding note 9 | Until when | 1 for the station's own loss, or 0 |
 //!
 //! In note 6, `second` is 0 for a peer that belongs to the mesh, 1 for a former peer, and otherwise
 //! the time at which the peer sent `log_end`.
 //!
 //! The next station that keeps the realm replaces note 5 by a hole whose `peer` is zero. A hole
-//! whose `peer` is all ones stands for entries that this log has lost after a peer had read them.
+//! whose `peer` is all ones stands for entries that this log may have lost. It replaces note 8, and
+//! is also stored when a peer has read entries that the log lacks.
 
 use alloc::vec::Vec;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use super::doubt::Doubt;
 use super::timeline::{Fold, Times};
 use crate::collections::btree::BTreeMap;
 use crate::station::types::Arrival;
 use crate::store::Retention;
-use crate::wire::{NUMBER_LIMIT, Position, Publication, Via};
+use crate::wire::{LOST_ENTRIES, NUMBER_LIMIT, Position, Publication, Via};
 use crate::{Duration, NodeId, RunId, WallMs};
 
 const FROM_PEER: u8 = 1;
@@ -80,12 +85,15 @@ const RETENTION: (u8, u8) = (4, 0);
 const UNKEPT: (u8, u8) = (5, 3);
 const STANDING: (u8, u8) = (6, 0);
 const REFUSES: (u8, u8) = (7, 0);
+const COPIED: (u8, u8) = (8, 0);
+const DOUBT: (u8, u8) = (9, 0);
+const DOUBT_END: (u8, u8) = (10, 0);
 
 /// The `peer` of a hole in the publications of this station's own nodes.
 pub(super) const OWN: NodeId = NodeId::new([0; 32]);
 
 /// The `peer` of a hole that stands for entries which this log has lost.
-pub(super) const LOST: NodeId = NodeId::new([0xff; 32]);
+pub(super) const LOST: NodeId = LOST_ENTRIES;
 
 /// The contents of an entry.
 #[derive(Clone, Copy, Debug)]
@@ -224,6 +232,9 @@ pub(super) struct Notes {
     pub(super) times: Times,
     pub(super) retention: Option<Retention>,
     pub(super) was_unkept: bool,
+    /// The log is a backup, and may lack what the original stored after this time.
+    pub(super) copied: Option<WallMs>,
+    pub(super) doubt: Option<Doubt>,
 }
 
 fn put_note(bytes: &mut Vec<u8>, (tag, critical): (u8, u8), first: u64, second: u64) {
@@ -256,6 +267,13 @@ impl Notes {
         if self.was_unkept {
             put(UNKEPT, 0, 0);
         }
+        if let Some(newest) = self.copied {
+            put(COPIED, newest.as_millis(), 0);
+        }
+        if let Some(doubt) = self.doubt {
+            put(DOUBT, doubt.through, doubt.from.as_millis());
+            put(DOUBT_END, doubt.until.as_millis(), doubt.is_own.into());
+        }
     }
 
     fn add(&mut self, kind: (u8, u8), first: u64, second: u64) -> Option<()> {
@@ -279,6 +297,15 @@ impl Notes {
             }
             REFUSES => self.retention.as_mut()?.refuses_when_full = true,
             UNKEPT => self.was_unkept = true,
+            COPIED => self.copied = Some(WallMs::new(first)),
+            DOUBT => {
+                let doubt = self.doubt.get_or_insert_default();
+                (doubt.through, doubt.from) = (first, WallMs::new(second));
+            }
+            DOUBT_END => {
+                let doubt = self.doubt.as_mut()?;
+                (doubt.until, doubt.is_own) = (WallMs::new(first), second != 0);
+            }
             (_, 0) => {}
             _ => return None,
         }

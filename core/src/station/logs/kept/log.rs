@@ -77,6 +77,7 @@ impl DurableLog for KeptLog {
         self.usage.add(now.wall, publisher, bytes, admitted_at);
         let horizon = self.horizon(now.wall);
         self.advance_clock(now);
+        self.update_doubt(now.wall);
         let stamp = self.timeline.stamp(now.wall);
         self.appends
             .push(stamp, horizon, (publication, arrival), origin);
@@ -102,16 +103,18 @@ impl Log for KeptLog {
     ) -> Option<Attached> {
         let last = self.extent.last;
         let start = Start::new(cursor, resume, self.sources.round_for(cursor));
-        if cursor.support.is_peer && resume.is_some_and(|at| self.run_ids.has_lost(at, last)) {
+        // A log that was restored from a marked backup has its hole already.
+        let may_reveal = cursor.support.is_peer && !self.is_restored;
+        if may_reveal && resume.is_some_and(|at| self.run_ids.has_lost(at, last)) {
             // The peer has read entries that this log no longer has, and its position is the only
             // proof of that. The answer replaces that position, so it waits until a hole is stored.
             self.sources.holes.add(LOST, Some(WallMs::new(0)));
             self.readers.hold(id, start);
             return None;
         }
-        // If the station has run without keeping this realm, the first commit stores a hole for
-        // that time. A cursor that caught up before then would take the history for complete.
-        let must_wait = self.notes.was_unkept;
+        // After a restore, or a run that did not keep this realm, the first commit stores a hole.
+        // A cursor that caught up before then would take the history for complete.
+        let must_wait = self.notes.was_unkept || self.is_restored && self.notes.copied.is_some();
         let (readers, log) = self.readers();
         readers.insert(now.wall, id, start, log, must_wait)
     }

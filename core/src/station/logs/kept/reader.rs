@@ -11,10 +11,12 @@
 //! The subscriber's position never passes a loss without a report. If an entry that it is owed is
 //! damaged, removed, expired or too long, the reader sends `skipped` before the next event or
 //! `progress`, and continues. It does the same for a *hole*, an entry which records that
-//! publications may be missing. A request for history is not owed what had expired at its *floor*
-//! (see `timeline.rs`). Where the entries of another start of the station begin, a `checkpoint`
-//! gives the subscriber their *run id*, which identifies that start.
+//! publications may be missing, and before a last value that is older than a hole (`doubt.rs`). A
+//! request for history is not owed what had expired at its *floor* (see `timeline.rs`). Where the
+//! entries of another start of the station begin, a `checkpoint` gives the subscriber their *run
+//! id*, which identifies that start.
 
+use super::doubt::Doubt;
 use super::format::{Content, Kind, LOST, OWN, StoredPublication};
 use super::pages::{Fetched, Pages};
 use super::run_ids::RunIds;
@@ -50,6 +52,7 @@ pub(super) struct View<'a> {
     pub(super) sources: &'a Sources,
     /// Whether no entry waits for a commit.
     pub(super) is_all_committed: bool,
+    pub(super) doubt: Option<&'a Doubt>,
 }
 
 /// Where a reader begins.
@@ -65,6 +68,8 @@ pub(super) struct Beginning {
     pub(super) loss: Option<OpenLoss>,
     /// Whether the subscription begins at the end of the log.
     pub(super) is_live: bool,
+    /// Whether its resume has failed, which gives a gap up to the present.
+    pub(super) has_gap: bool,
     pub(super) history: Option<History>,
 }
 
@@ -94,6 +99,8 @@ pub(super) struct Reader {
     pub(super) watch: Option<Watch>,
     /// The run id of the position from which the subscription has resumed, if it has.
     resumed_in: Option<RunId>,
+    /// The end of the log when a gap told the subscriber of all that the log had lost by then.
+    reported_through: Option<u64>,
 }
 
 impl Reader {
@@ -121,6 +128,7 @@ impl Reader {
                 WallMs::new(0)
             },
             joined: 0,
+            reported_through: beginning.has_gap.then_some(last),
             watch: None,
             resumed_in: beginning.counted.map(|_| beginning.position.run),
         }
@@ -392,15 +400,11 @@ impl Reader {
             }
             // The log lost those entries before the station started, and so before a live reader.
             Kind::Hole(LOST, _) if self.began > WallMs::new(0) => {}
-            Kind::Hole(LOST, from) => {
-                // A peer ignores a loss that ended before it began to copy.
-                let until = (!self.is_peer()).then(|| log.times.wall_of(entry.stored_at));
-                let loss = OpenLoss {
-                    until,
-                    ..OpenLoss::unknown(from)
-                };
-                self.losses.add(to, loss, out);
+            // A peer ignores a loss that ended before it began to copy, so this one has no end.
+            Kind::Hole(LOST, from) if self.is_peer() => {
+                self.losses.add(to, OpenLoss::unknown(from), out);
             }
+            Kind::Hole(LOST, _) if Some(entry.number) <= self.reported_through => {}
             Kind::Hole(peer, from) if !self.is_peer() => {
                 let now = out.now.wall;
                 self.losses.write(to, out);
@@ -494,6 +498,13 @@ impl Reader {
             SkipReason::TooLarge
         } else {
             self.losses.write(to, out);
+            if self.last_values.is_some()
+                && self.reported_through.is_none()
+                && let Some(doubt) = log.doubt.filter(|doubt| entry.number <= doubt.through)
+            {
+                doubt.write(to, out);
+                self.reported_through = Some(log.extent.last);
+            }
             let offset = if self.last_values.is_some() {
                 0
             } else {

@@ -27,7 +27,7 @@ use alloc::vec::Vec;
 pub(in crate::station) use self::frames::FrameResult;
 use self::rounds::{ALL, Rounds};
 pub(super) use self::watch::Watch;
-use super::format::{PeerOrigin, Source, Standing};
+use super::format::{LOST, OWN, PeerOrigin, Source, Standing};
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::collections::btree::BTreeMap;
 use crate::station::cursor::Cursor;
@@ -116,18 +116,50 @@ impl Source {
 
 /// The holes that the next commit must store, with the earliest start for each peer.
 #[derive(Debug, Default)]
-pub(super) struct Holes(pub(super) BTreeMap<NodeId, WallMs>);
+pub(super) struct Holes {
+    queued: BTreeMap<NodeId, WallMs>,
+    loss: Option<NewLoss>,
+}
+
+/// Sums up the holes that the log's `Doubt` does not cover yet.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct NewLoss {
+    pub(super) from: WallMs,
+    /// Whether one of them is in this station's own publications.
+    pub(super) is_own: bool,
+}
 
 impl Holes {
+    /// Adds a hole that may have cost last values too.
     pub(super) fn add(&mut self, peer: NodeId, from: Option<WallMs>) {
         if let Some(from) = from {
-            let earliest = self.0.entry(peer).or_insert(from);
-            *earliest = from.min(*earliest);
+            self.queue(peer, from);
+            let is_own = peer == OWN || peer == LOST;
+            let loss = self.loss.get_or_insert(NewLoss { from, is_own });
+            (loss.from, loss.is_own) = (loss.from.min(from), loss.is_own || is_own);
         }
     }
 
+    /// Adds a hole that casts no new doubt on the last values.
+    pub(super) fn queue(&mut self, peer: NodeId, from: WallMs) {
+        let earliest = self.queued.entry(peer).or_insert(from);
+        *earliest = from.min(*earliest);
+    }
+
+    pub(super) fn contains(&self, peer: NodeId) -> bool {
+        self.queued.contains_key(&peer)
+    }
+
     pub(super) fn earliest(&self) -> Option<WallMs> {
-        self.0.values().copied().min()
+        self.queued.values().copied().min()
+    }
+
+    pub(super) fn take(&mut self) -> BTreeMap<NodeId, WallMs> {
+        core::mem::take(&mut self.queued)
+    }
+
+    pub(super) fn take_loss(&mut self) -> Option<NewLoss> {
+        self.loss.take()
     }
 }
 
@@ -325,7 +357,7 @@ impl Sources {
 
     /// Whether there is something to commit.
     pub(super) fn is_dirty(&self) -> bool {
-        self.is_dirty || !self.holes.0.is_empty()
+        self.is_dirty || !self.holes.queued.is_empty()
     }
 
     /// Returns what the next commit stores, if that differs from what the store has. The log then
@@ -430,7 +462,9 @@ impl Sources {
                 .overdue_at(self.outage)
                 .is_some_and(|at| at <= now.mono)
             {
-                self.holes.add(*id, Some(peer.source.complete_until()));
+                // The peer may still supply everything. If it cannot, its return or its removal
+                // adds another hole.
+                self.holes.queue(*id, peer.source.complete_until());
                 (peer.source.horizon, peer.absent_since) = (now.wall, Some(now.mono));
             }
         }

@@ -117,6 +117,7 @@ impl Start {
             counted: None,
             loss: None,
             is_live: false,
+            has_gap: self.resume.is_some() && !matches!(plan, Plan::Resume(_)),
             history: self.pacing.and_then(|pacing| pacing.history),
         };
         let mut attached = Attached {

@@ -34,9 +34,11 @@ fn is_open(notice: &Notice) -> Option<bool> {
     match notice {
         Notice::Interrupted { .. } => Some(true),
         Notice::Resumed { .. } => Some(false),
-        Notice::Gap { reason, .. } => {
-            matches!(reason, GapReason::Lost | GapReason::Expired).then_some(false)
-        }
+        Notice::Gap { reason, .. } => matches!(
+            reason,
+            GapReason::Lost | GapReason::Expired | GapReason::Restored
+        )
+        .then_some(false),
         _ => None,
     }
 }

@@ -25,7 +25,10 @@ impl StreamSummary<'_> {
         let ends = |notice: &Notice| match notice {
             Notice::Resumed { .. } => true,
             Notice::Gap { reason, .. } => {
-                matches!(reason, GapReason::Lost | GapReason::Expired)
+                matches!(
+                    reason,
+                    GapReason::Lost | GapReason::Expired | GapReason::Restored
+                )
             }
             _ => false,
         };
@@ -98,7 +101,7 @@ impl Run {
                 Notice::Gap {
                     from,
                     to,
-                    reason: GapReason::Lost | GapReason::Expired,
+                    reason: GapReason::Lost | GapReason::Expired | GapReason::Restored,
                     ..
                 } => {
                     open = None;

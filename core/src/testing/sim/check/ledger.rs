@@ -346,7 +346,10 @@ impl Run {
                     from, to, reason, ..
                 } => {
                     windows.push(window(*at, *from, *to));
-                    if matches!(reason, GapReason::Lost | GapReason::Expired) {
+                    if matches!(
+                        reason,
+                        GapReason::Lost | GapReason::Expired | GapReason::Restored
+                    ) {
                         interrupted = None;
                     }
                 }

@@ -34,6 +34,16 @@ impl Disk {
         }
     }
 
+    /// A copy whose logs have the mark of a backup.
+    pub(in crate::testing::testbed) fn marked_copy(&self) -> Self {
+        let mut copy = self.clone();
+        for (_, store) in copy.logs.values_mut() {
+            let mark = store.contents().mark_copy();
+            store.serve(Request::Commit(mark.expect("a station wrote the state")));
+        }
+        copy
+    }
+
     /// Tells a starting station what the disk has.
     pub(in crate::testing::testbed) fn load(&self, mut config: StationConfig) -> StationConfig {
         for (realm, (retention, store)) in &self.logs {

@@ -70,8 +70,11 @@ pub(super) fn remedy(code: &CodeInfo) -> Option<&'static str> {
         ("GapReason", "expired") => "store the realm for longer with station --keep REALM=AGE",
         ("GapReason", "station_skipped") => "raise station --ring, or store the realm with --keep",
         ("GapReason", "damaged") => "tidings data check names the damaged entries",
+        ("GapReason", "restored") => {
+            "sub --last and views get this gap until each value is written again. to move a station without a gap, stop it and move its folder"
+        }
         ("GapReason", "peer_interrupted") => {
-            "give the stations the same --keep, or raise station.limits.peer_ring_items"
+            "give the stations the same --keep, or raise station.limits.peer_ring_items. sub --last and views get this gap until each value is written again"
         }
         ("DropReason", "bytes_full") => "raise node.limits.held_bytes",
         ("DropReason", "dedup_full") => "raise node.limits.dedup_entries",

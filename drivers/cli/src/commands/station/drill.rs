@@ -53,6 +53,8 @@ pub(super) fn isolate(settings: &mut StationPart) {
     }
     settings.backbone = BackboneSettings::default();
     settings.peers.clear();
+    // A backup keeps its mark, so that only the real start on it gives readers a gap.
+    settings.core.set("alone", [true], tidings::internal::drill);
     // Nodes take stations with the same name for interchangeable.
     settings.mesh_name = None;
     // The start explains an address that does not parse.

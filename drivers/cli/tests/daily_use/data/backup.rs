@@ -1,5 +1,7 @@
 //! A backup is complete or absent.
 
+mod restores;
+
 use std::fs;
 use std::os::unix::fs::{MetadataExt, lchown, symlink};
 
@@ -84,7 +86,7 @@ fn a_restored_realm_keeps_its_members_its_revocations_and_its_sealed_history() {
     let alice = site.start(&format!(
         "sub demo/acme/news --config alice/node.toml {history}"
     ));
-    assert_eq!(alice.exits(0).out(), "hello\n");
+    assert_eq!(alice.exits(1).logged("restored").out(), "hello\n");
     let bob = site.start("pub demo/acme/news --config bob/node.toml -m late");
     bob.exits(4);
 }

@@ -4,15 +4,22 @@
 //! so that the copied records and keys cover every entry. It reads a stopped store directly, and
 //! asks a running station for a copy through a `Request`. If the station starts or stops meanwhile,
 //! it begins that store again, and fails after `ATTEMPTS` tries.
+//!
+//! It marks each copied store, because the original goes on without it. A station that starts on
+//! the copy then gives its readers a gap.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+
+use tidings::RealmId;
 
 use super::DataError;
 use super::destination::{Destination, Progress};
 use super::listing::Listing;
 use super::request::Request;
 use super::store_file::{StoreFile, wal_of};
+use crate::store::log_store::copies::mark_log;
+use crate::store::record_store::backup_date::mark_records;
 
 /// How often the copy of a store begins, if its station keeps starting or stopping.
 const ATTEMPTS: usize = 3;
@@ -21,8 +28,10 @@ const ATTEMPTS: usize = 3;
 /// of each copied file.
 ///
 /// `folder` is a station's data folder, or any folder that contains one. A station can start on the
-/// copy, and then has everything that it acknowledged before this call. The copy belongs to the
-/// caller, and nobody else can read it. Symbolic links are replaced by what they lead to.
+/// copy, and then has everything that it acknowledged before this call. Its readers get a gap with
+/// the reason `restored` for the time after that. To move a station without a gap, stop it and move
+/// its folder instead. The copy belongs to the caller, and nobody else can read it. Symbolic links
+/// are replaced by what they lead to.
 ///
 /// A running station of the tokio or mio driver copies its stores itself, one at a time and within
 /// its own folder. Its disk therefore needs room for the largest store, and 32 MiB more.
@@ -84,11 +93,20 @@ fn copy_folder(
     let mut report = |name: &Path, done| DataError::unless_continued(progress(name, done));
     let mut copied = Vec::new();
     // Records and keys come after the logs, so that they cover every entry.
-    let logs = listing.logs.into_iter().map(|(name, _)| name);
-    for name in logs.chain(listing.records) {
+    let logs = listing.logs.into_iter().map(|(name, it)| (name, Some(it)));
+    for (name, realm) in logs.chain(listing.records.into_iter().map(|name| (name, None))) {
         let store = StoreFile::new(&folder.join(&name))?;
         let progress = &mut |done| report(&name, done);
-        copied.extend(copy_store(&store, &name, &destination, progress)?);
+        let files = copy_store(&store, &name, &destination, progress)?;
+        // A write-ahead log without its database is no store.
+        if files.contains(&name) {
+            mark(&destination.staging().join(&name), realm)?;
+        }
+        // Marking changes the sizes, and merges a write-ahead log into its database.
+        copied.extend(files.into_iter().filter_map(|name| {
+            let bytes = destination.staging().join(&name).metadata().ok()?.len();
+            Some((name, bytes))
+        }));
     }
     add(destination.staging()).map_err(DataError)?;
     // Members may have been invited meanwhile.
@@ -106,16 +124,24 @@ fn copy_folder(
     Ok(copied)
 }
 
+/// Marks the copy of a realm's log, or without a realm that of the records.
+fn mark(copy: &Path, realm: Option<RealmId>) -> Result<(), DataError> {
+    let folder = copy.parent().unwrap_or(copy);
+    let marked = realm.map_or_else(|| mark_records(folder), |realm| mark_log(folder, realm));
+    marked.map_err(DataError)
+}
+
+/// Returns the names of the copied files.
 fn copy_store(
     store: &StoreFile,
     name: &Path,
     destination: &Destination,
     progress: Progress<'_>,
-) -> Result<Vec<(PathBuf, u64)>, DataError> {
+) -> Result<Vec<PathBuf>, DataError> {
     for _ in 0..ATTEMPTS {
         if store.is_in_use()? {
-            if let Some(bytes) = copy_running(store, name, destination, progress)? {
-                return Ok(vec![(name.to_owned(), bytes)]);
+            if copy_running(store, name, destination, progress)?.is_some() {
+                return Ok(vec![name.to_owned()]);
             }
             continue;
         }
@@ -159,11 +185,11 @@ fn copy_stopped(
     name: &Path,
     destination: &Destination,
     progress: Progress<'_>,
-) -> Result<Vec<(PathBuf, u64)>, DataError> {
+) -> Result<Vec<PathBuf>, DataError> {
     let main = destination.copy(store.path(), name, progress)?;
     let wal = destination.copy(&wal_of(store.path()), &wal_of(name), &mut |_| progress(1.0))?;
     let copied = [(name.to_owned(), main), (wal_of(name), wal)].into_iter();
     Ok(copied
-        .filter_map(|(name, bytes)| Some((name, bytes?)))
+        .filter_map(|(name, bytes)| bytes.and(Some(name)))
         .collect())
 }

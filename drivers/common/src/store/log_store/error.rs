@@ -31,6 +31,16 @@ impl LogStoreError {
         }
     }
 
+    /// Whether the file's contents are the cause, and not its disk or another process.
+    #[cfg(feature = "data")]
+    pub(super) fn is_about_contents(&self) -> bool {
+        use Cause::{Damaged, Foreign, NewerFormat, OtherOwner};
+        matches!(
+            self.problem,
+            Problem::File(Damaged(_) | Foreign | NewerFormat(_) | OtherOwner(_))
+        )
+    }
+
     pub(super) fn unusable_filter(path: &Path, why: &'static str) -> Self {
         Self {
             path: path.to_owned(),

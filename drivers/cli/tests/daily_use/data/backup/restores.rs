@@ -1,0 +1,251 @@
+//! A start on a backup gives each reader one gap, and nothing else does.
+
+use std::fs;
+use std::time::UNIX_EPOCH;
+
+use tidings::WallMs;
+use tidings_common::formats::times::utc;
+use tidings_common::internal::backups::backup_date;
+
+use super::{Kept, filled};
+use crate::common::wait_until;
+use crate::daily_use::mesh::{silent_peer, station};
+use crate::daily_use::site::{Process, Site};
+
+const NO_GAP: [&str; 0] = [];
+
+fn now() -> WallMs {
+    WallMs::new(
+        UNIX_EPOCH
+            .elapsed()
+            .unwrap()
+            .as_millis()
+            .try_into()
+            .unwrap(),
+    )
+}
+
+/// Runs `sub` until it has caught up, and returns the reasons of its gaps.
+fn gaps(site: &Site, flags: &str) -> Vec<String> {
+    let mut sub = site.start(&format!("sub {flags} --until-now --json"));
+    let code = sub.running.0.wait().unwrap().code();
+    let out = sub.out();
+    assert!(out.contains("caught_up"), "{out}{}", sub.err());
+    let items = out.lines().map(|line| line.parse().unwrap());
+    let gaps = items.filter(|item: &serde_json::Value| item["notice"] == "gap");
+    let reasons = Vec::from_iter(gaps.map(|gap| gap["reason"].as_str().unwrap().to_owned()));
+    assert_eq!(code, Some(i32::from(!reasons.is_empty())), "{out}");
+    reasons
+}
+
+impl Kept {
+    fn gaps(&self, site: &Site, flags: &str) -> Vec<String> {
+        gaps(site, &format!("demo/a --from open {} {flags}", self.at))
+    }
+
+    #[track_caller]
+    fn gives_no_gap(&self, site: &Site) {
+        for flags in ["--since start", "--last", "--since start --resume position"] {
+            assert_eq!(self.gaps(site, flags), NO_GAP, "{flags}");
+        }
+    }
+}
+
+#[test]
+fn each_reader_of_a_restored_station_gets_one_gap() {
+    let (site, station) = filled(3);
+    let resume =
+        |station: &Kept, name| station.gaps(&site, &format!("--since start --resume {name}"));
+    assert_eq!(resume(&station, "behind"), NO_GAP);
+    station.publish(&site, 3, 5);
+    site.start("data backup data copy").exits(0);
+    station.publish(&site, 5, 100);
+    assert_eq!(resume(&station, "beyond"), NO_GAP);
+    station.stop();
+
+    let station = Kept::start(&site, "copy");
+    assert_eq!(station.gaps(&site, "--since start"), ["restored"]);
+    assert_eq!(station.gaps(&site, "--last"), ["restored"]);
+    for name in ["behind", "beyond"] {
+        assert_eq!(resume(&station, name), ["restored"], "{name}");
+        assert_eq!(resume(&station, name), NO_GAP, "{name}");
+    }
+    let later = utc(now().as_millis());
+    assert_eq!(station.gaps(&site, &format!("--since {later}")), NO_GAP);
+    station.publish(&site, 100, 101);
+    assert_eq!(station.gaps(&site, "--last"), NO_GAP);
+    station.process.logged("log_lost_entries");
+    let advice = site.start("explain restored").exits(0).out();
+    assert!(advice.contains("restore from a backup") && advice.contains("written again"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_backup_a_restart_a_crash_and_a_move_give_no_gap() {
+    let (site, station) = filled(5);
+    site.start("data backup data running").exits(0);
+    station.gives_no_gap(&site);
+    station.stop();
+    site.start("data backup data stopped").exits(0);
+
+    let station = Kept::start(&site, "data");
+    station.gives_no_gap(&site);
+    station.publish(&site, 5, 10);
+    drop(station);
+
+    let station = Kept::start(&site, "data");
+    station.gives_no_gap(&site);
+    station.stop();
+    site.shell("mv data moved").exits(0);
+    assert_eq!(backup_date(&site.folder.join("moved")), None);
+    Kept::start(&site, "moved").gives_no_gap(&site);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_drill_gives_no_gap_and_leaves_the_mark_to_the_real_start() {
+    let (site, station) = filled(5);
+    let before = now();
+    site.start("data backup data copy").exits(0);
+    station.stop();
+    let date_of = |folder| backup_date(&site.folder.join(folder));
+    let date = date_of("copy");
+    assert!((Some(before)..=Some(now())).contains(&date));
+
+    let drill = Kept::of(site.start(&format!("station {} --data copy --alone", Kept::FLAGS)));
+    drill.publish(&site, 5, 6);
+    drill.gives_no_gap(&site);
+    drill.stop();
+    site.start("data backup copy again").exits(0);
+    for folder in ["copy", "again"] {
+        assert_eq!(date_of(folder), date);
+        let station = Kept::start(&site, folder);
+        assert_eq!(station.gaps(&site, "--since start"), ["restored"]);
+        station.stop();
+        assert_eq!(date_of(folder), None);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn up_without_its_data_gives_one_gap() {
+    let site = Site::new();
+    let start = |flags: &str| {
+        site.start(&format!("up team {flags}"))
+            .awaits("invite team")
+    };
+    let up = start("--group demo/acme --listen tcp://127.0.0.1:PORT");
+    site.start("invite team alice").exits(0);
+    let member = "demo/acme/news --config alice/node.toml";
+    site.start(&format!("pub {member} -m hello")).exits(0);
+    let read = |flags: &str| {
+        gaps(
+            &site,
+            &format!("{member} --from invited --since start {flags}"),
+        )
+    };
+    assert_eq!(read("--resume position"), NO_GAP);
+    up.stops("-TERM", 0);
+
+    fs::remove_dir_all(site.folder.join("team/data")).unwrap();
+    let _up = start("").logged("has no records");
+    assert_eq!(read(""), ["restored"]);
+    assert_eq!(read("--resume position"), ["restored"]);
+    assert_eq!(read("--resume position"), NO_GAP);
+}
+
+/// Two stations that keep the last values of `demo/set/**`.
+struct Mesh {
+    site: Site,
+    a: (Process, String),
+    flags: String,
+    _silent_b: std::net::TcpListener,
+}
+
+impl Mesh {
+    /// Only `a` runs, and has the value `old` on two topics.
+    fn new(age: &str) -> Self {
+        let site = Site::new();
+        site.keygen("a.key");
+        let (listener, b) = silent_peer(&site, "b.key");
+        let flags = format!("--keep demo={age} --keep-last demo/set/**");
+        let a = station(&site, &format!("{flags} --key a.key --data a --peer {b}"));
+        let mesh = Self {
+            site,
+            a,
+            flags,
+            _silent_b: listener,
+        };
+        mesh.set("old");
+        mesh
+    }
+
+    fn start_b(&self, flags: &str) -> (Process, String) {
+        let (keep, a) = (&self.flags, &self.a.1);
+        station(
+            &self.site,
+            &format!("{keep} --key b.key --peer {a} {flags}"),
+        )
+    }
+
+    fn set(&self, value: &str) {
+        for topic in ["x", "y"] {
+            let line = format!("pub demo/set/{topic} -m {value} --station {}", self.a.1);
+            self.site.start(&line).exits(0);
+        }
+    }
+
+    fn gaps(&self, at: &str, flags: &str) -> Vec<String> {
+        gaps(
+            &self.site,
+            &format!("demo/set/* --from open --station {at} {flags}"),
+        )
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_station_that_joins_a_mesh_gives_no_gap() {
+    let mesh = Mesh::new("7d");
+    let b = mesh.start_b("--data b");
+    for at in [&b.1, &mesh.a.1] {
+        assert_eq!(mesh.gaps(at, "--last"), NO_GAP);
+        assert_eq!(mesh.gaps(at, "--since start"), NO_GAP);
+    }
+
+    // A drill loses its peers, which says nothing about its last values.
+    mesh.site.start("data backup b copy").exits(0);
+    let drill = mesh.start_b("--data copy --alone");
+    assert_eq!(mesh.gaps(&drill.1, "--since start"), ["peer_interrupted"]);
+    assert_eq!(mesh.gaps(&drill.1, "--last"), NO_GAP);
+}
+
+#[test]
+#[ignore = "slow"]
+fn values_that_a_station_has_missed_give_a_gap_until_they_are_written_again() {
+    let mesh = Mesh::new("1s");
+    let b = mesh.start_b("--data b");
+    let b = (b.0.awaits("connected to 1 of 1"), b.1);
+    mesh.set("copied");
+    wait_until(|| mesh.gaps(&b.1, "--last").is_empty());
+    b.0.stops("-TERM", 0);
+
+    mesh.set("missed");
+    let replay = format!(
+        "sub demo/** --from open --since start --station {}",
+        mesh.a.1
+    );
+    wait_until(|| {
+        let mut sub = mesh.site.start(&format!("{replay} --until-now --wait 1s"));
+        sub.running.0.wait().unwrap();
+        !sub.out().contains("missed")
+    });
+    let b = mesh.start_b("--data b");
+    // The hole itself has gone from the log by the last of these.
+    for _ in 0..3 {
+        wait_until(|| mesh.gaps(&b.1, "--last") == ["peer_interrupted"]);
+        std::thread::sleep(std::time::Duration::from_millis(1500));
+    }
+    mesh.set("new");
+    wait_until(|| mesh.gaps(&b.1, "--last").is_empty());
+}
