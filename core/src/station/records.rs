@@ -20,6 +20,7 @@ mod announcements;
 mod config;
 mod holders;
 mod identities;
+mod permissions;
 mod rules;
 mod sharing;
 mod storage;

@@ -151,6 +151,36 @@ impl<T> FilterTrie<T> {
         self.for_each_matching(topic, |_| any = true);
         any
     }
+
+    /// Whether any filter [overlaps](topic::overlaps) this valid one.
+    pub(crate) fn overlaps(&self, filter: &str) -> bool {
+        let is_alike = |first: &str| topic::is_system(first) == topic::is_system(filter);
+        overlaps_below(&self.root, filter.split('/'), &is_alike)
+    }
+}
+
+/// `accepts` limits the children of `node`, but not theirs.
+fn overlaps_below<T>(
+    node: &Node<T>,
+    mut segments: Split<'_, char>,
+    accepts: &dyn Fn(&str) -> bool,
+) -> bool {
+    let Some(first) = segments.next() else {
+        return node.value.is_some();
+    };
+    // Every node has a filter at or below it, because `remove` prunes the others.
+    let overlaps = |segment: &str, child: &Node<T>| {
+        accepts(segment)
+            && (first == "**"
+                || segment == "**"
+                || overlaps_below(child, segments.clone(), &|_| true))
+    };
+    match first {
+        "*" | "**" => (node.next.iter()).any(|(segment, child)| overlaps(segment, child)),
+        _ => [first, "*", "**"]
+            .into_iter()
+            .any(|segment| (node.next.get(segment)).is_some_and(|child| overlaps(segment, child))),
+    }
 }
 
 /// Depth is bounded by the 16 segments of a filter.
@@ -237,6 +267,19 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn overlaps_agree_with_a_linear_scan(
+            filters in prop::collection::vec(filter(), 0..4),
+            other in filter(),
+        ) {
+            let mut tree = FilterTrie::<()>::default();
+            for filter in &filters {
+                tree.entry(filter);
+            }
+            let expected = filters.iter().any(|filter| topic::overlaps(filter, &other));
+            prop_assert_eq!(tree.overlaps(&other), expected);
+        }
+
         #[test]
         fn the_trie_matches_a_linear_scan(
             script in prop::collection::vec((filter(), any::<bool>()), 0..40),

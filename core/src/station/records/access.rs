@@ -16,11 +16,14 @@ mod passes;
 use alloc::vec::Vec;
 
 use super::admission::ActiveMembers;
+use super::permissions::{Grantees, Permissions};
 use super::rules::{AccessRules, Admission, Permission};
 use super::table::Table;
 use crate::base::time::{Instant, Now};
 use crate::code::{PublishRefusal, SubscribeRefusal};
+use crate::collections::btree::BTreeMap;
 use crate::record::{self, Record, RecordSlot, Subject};
+use crate::topic::filter_trie::FilterTrie;
 use crate::wire::{Body, Publication};
 use crate::{KeyId, NodeId, RealmId, call, topic};
 
@@ -39,9 +42,36 @@ pub(super) struct Evidence<'a> {
     pub(super) table: Option<&'a Table>,
 }
 
+/// The rules that have filters, by realm.
+#[derive(Debug)]
+struct Index {
+    publishers: BTreeMap<RealmId, Permissions>,
+    subscribers: BTreeMap<RealmId, Permissions>,
+    sealed: BTreeMap<RealmId, FilterTrie<()>>,
+}
+
+impl Index {
+    fn of(rules: &AccessRules) -> Self {
+        let index =
+            |(realm, all): (&RealmId, &Vec<Permission>)| (*realm, Permissions::new(*realm, all));
+        let mut sealed = BTreeMap::<_, FilterTrie<()>>::new();
+        for (realm, filters) in &rules.sealed {
+            for filter in filters {
+                sealed.entry(*realm).or_default().entry(filter);
+            }
+        }
+        Self {
+            publishers: rules.publishers.iter().map(index).collect(),
+            subscribers: rules.subscribers.iter().map(index).collect(),
+            sealed,
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Access {
     rules: AccessRules,
+    index: Index,
     pub(super) digest: [u8; 32],
     pub(super) members: ActiveMembers,
 }
@@ -50,6 +80,7 @@ impl Access {
     pub(super) fn new(rules: AccessRules) -> Self {
         Self {
             digest: rules.digest(),
+            index: Index::of(&rules),
             rules,
             members: ActiveMembers::default(),
         }
@@ -57,7 +88,7 @@ impl Access {
 
     /// Replaces the rules. A realm may have another key now, so every member's check becomes due.
     pub(super) fn set_rules(&mut self, now: Instant, rules: AccessRules) {
-        (self.digest, self.rules) = (rules.digest(), rules);
+        (self.digest, self.index, self.rules) = (rules.digest(), Index::of(&rules), rules);
         self.members.recheck_all(now);
     }
 
@@ -91,30 +122,29 @@ impl Access {
         let (realm, name, publisher) =
             (publication.realm, publication.topic, publication.publisher);
         let (rules, mut judge) = self.judge(evidence, realm);
-        let admission = rules.admission(&realm);
+        let (admission, index) = (rules.admission(&realm), judge.index);
         // A gateway cannot lend its admission to another publisher.
         if !judge.is_among(admission, sender)
             || sender != publisher && !judge.is_among(admission, publisher)
         {
             return Err(PublishRefusal::NotAllowed);
         }
-        // A tally lists what a node has published, so any permission to publish covers it.
-        let is_tally = topic::is_tally(name);
-        let allows = |filter: &str| is_tally || topic::covers(filter, name);
-        let own = if is_tally {
-            Own::AnyMember
-        } else {
-            Own::NamedIn(name)
+        let permits = |permissions: &Permissions| match topic::is_tally(name) {
+            // A tally lists what a node has published, so any permission to publish covers it.
+            true => {
+                let all = &permissions.of_any;
+                judge.is_granted(all, publisher)
+                    || all.has_own && judge.is_endorsed(None, publisher)
+            }
+            false => judge.permits(permissions, publisher, name, Own::Named),
         };
-        if !call::is_call_topic(name)
-            && !judge.permits(rules.publishers.get(&realm), publisher, own, allows)
-        {
+        if !call::is_call_topic(name) && !index.publishers.get(&realm).is_none_or(permits) {
             return Err(PublishRefusal::NotPermitted);
         }
-        let mut sealed = rules.sealed.get(&realm).into_iter().flatten();
+        let sealed = index.sealed.get(&realm);
         // Calls need no exemption here, because no valid filter of a rule matches their topics.
         match publication.body {
-            Body::Payload(_) if sealed.any(|filter| topic::matches(filter, name)) => {
+            Body::Payload(_) if sealed.is_some_and(|filters| filters.matches(name)) => {
                 Err(PublishRefusal::NotSealed)
             }
             _ => Ok(()),
@@ -127,7 +157,7 @@ impl Access {
         node: NodeId,
         wanted: Wanted<'_>,
     ) -> Result<(), SubscribeRefusal> {
-        self.check_reader(evidence, node, wanted, Own::NamedIn(wanted.filter))
+        self.check_reader(evidence, node, wanted, Own::Named)
     }
 
     fn check_reader(
@@ -135,19 +165,21 @@ impl Access {
         evidence: &Evidence<'_>,
         node: NodeId,
         wanted: Wanted<'_>,
-        own: Own<'_>,
+        own: Own,
     ) -> Result<(), SubscribeRefusal> {
         let Wanted { realm, filter, .. } = wanted;
         let (rules, mut judge) = self.judge(evidence, realm);
         if !judge.is_among(rules.admission(&realm), node) {
             return Err(SubscribeRefusal::NotAllowed);
         }
-        let mut permits = |own, allows: &dyn Fn(&str) -> bool| {
-            judge.permits(rules.subscribers.get(&realm), node, own, allows)
-        };
-        let is_permitted = (call::is_call_topic(filter)
-            || permits(own, &|rule| topic::covers(rule, filter)))
-            && (!wanted.has_tallies || permits(Own::Nobody, &|rule| covers_tallies(rule, realm)));
+        let is_permitted = judge
+            .index
+            .subscribers
+            .get(&realm)
+            .is_none_or(|permissions| {
+                (call::is_call_topic(filter) || judge.permits(permissions, node, filter, own))
+                    && (!wanted.has_tallies || judge.is_granted(&permissions.of_tallies, node))
+            });
         is_permitted
             .then_some(())
             .ok_or(SubscribeRefusal::NotPermitted)
@@ -172,8 +204,8 @@ impl Access {
     }
 
     pub(super) fn has_own_subscribers(&self, realm: &RealmId) -> bool {
-        let mut permissions = self.rules.subscribers.get(realm).into_iter().flatten();
-        permissions.any(|(_, who)| *who == Admission::Own)
+        let permissions = self.index.subscribers.get(realm);
+        permissions.is_some_and(|permissions| permissions.of_any.has_own)
     }
 
     /// Whether a node may read a term. Its signer may, so that an issuer needs no membership.
@@ -211,25 +243,18 @@ impl Access {
             evidence,
             realm,
             rules,
+            index: &self.index,
             members,
         };
         (rules, judge)
     }
 }
 
-/// Whether a filter matches `REALM/_tally`. Tallies reveal every topic of their realm.
-fn covers_tallies(filter: &str, realm: RealmId) -> bool {
-    let (first, rest) = filter.split_once('/').unwrap_or((filter, ""));
-    let names_realm = first == "*" || RealmId::of_name(first) == realm;
-    filter == "**" || names_realm && matches!(rest, "**" | "*" | "_tally")
-}
-
 /// Whom a permission for `own` allows in one request.
-#[derive(Clone, Copy)]
-enum Own<'a> {
-    /// The member whose name is in this topic or filter.
-    NamedIn(&'a str),
-    AnyMember,
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Own {
+    /// The member whose name is in the topic or filter.
+    Named,
     Nobody,
 }
 
@@ -238,32 +263,27 @@ struct Judge<'a> {
     evidence: &'a Evidence<'a>,
     realm: RealmId,
     rules: &'a AccessRules,
+    index: &'a Index,
     members: &'a mut ActiveMembers,
 }
 
 impl Judge<'_> {
-    /// Whether a node has a permission whose filter `allows` it. A realm without any allows all.
+    /// Whether a node has a permission that covers a topic or a filter.
     #[inline]
-    fn permits(
-        &mut self,
-        permissions: Option<&Vec<Permission>>,
-        node: NodeId,
-        own: Own<'_>,
-        allows: impl Fn(&str) -> bool,
-    ) -> bool {
-        permissions.is_none_or(|permissions| {
-            let mut all = permissions.iter();
-            all.any(|(filter, who)| {
-                allows(filter)
-                    && match (who, own) {
-                        (Admission::Own, Own::NamedIn(topic)) => {
-                            self.owner(filter, topic) == Some(node)
-                        }
-                        (Admission::Own, Own::AnyMember) => self.is_endorsed(None, node),
-                        _ => self.is_among(who, node),
-                    }
-            })
+    fn permits(&mut self, permissions: &Permissions, node: NodeId, wanted: &str, own: Own) -> bool {
+        permissions.any_covering(wanted, |rule, who| {
+            self.is_granted(who, node)
+                || who.has_own && own == Own::Named && self.owner(rule, wanted) == Some(node)
         })
+    }
+
+    /// Whether a node is among `who`, apart from `own`.
+    #[inline]
+    fn is_granted(&mut self, who: &Grantees, node: NodeId) -> bool {
+        who.is_open
+            || who.nodes.contains(&node)
+            || who.has_members && self.is_endorsed(None, node)
+            || who.orgs.iter().any(|org| self.is_endorsed(Some(org), node))
     }
 
     #[inline]

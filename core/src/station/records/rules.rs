@@ -10,6 +10,7 @@ use alloc::{format, vec};
 
 use sha2::{Digest, Sha256};
 
+use super::permissions::Permissions;
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::{ConfigError, KeyId, NodeId, RealmId, call, topic};
 
@@ -161,7 +162,7 @@ impl AccessRules {
                     return Err(ConfigError { setting, must });
                 }
             }
-            check_overrides(setting, permissions, self.admission(realm))?;
+            check_overrides(setting, *realm, permissions, self.admission(realm))?;
         }
         for (realm, watchers) in &self.watchers {
             // Only members may ask, whomever else a rule names.
@@ -263,18 +264,20 @@ fn check_filter(setting: &'static str, filter: &str) -> Result<(), ConfigError> 
 /// Permissions only add. This refuses those that were written to take something away.
 fn check_overrides(
     setting: &'static str,
+    realm: RealmId,
     permissions: &[Permission],
     admitted: &Admission,
 ) -> Result<(), ConfigError> {
     let is_everybody = |who: &Admission| *who == Admission::Open || who == admitted;
     let grants = || permissions.iter().filter(|(_, who)| !who.is_nobody());
+    let for_all = Permissions::new(realm, grants().filter(|(_, who)| is_everybody(who)));
+    let granted = Permissions::new(realm, grants());
     for (filter, who) in permissions {
         let must = if who.is_nobody() {
-            let is_granted = grants().any(|(other, _)| topic::overlaps(other, filter));
+            let is_granted = granted.overlaps(filter);
             is_granted.then_some("without a `none` for topics that another rule allows")
         } else {
-            let is_open =
-                grants().any(|(wider, all)| is_everybody(all) && topic::covers(wider, filter));
+            let is_open = for_all.any_covering(filter, |_, _| true);
             (is_open && !is_everybody(who))
                 .then_some("without a rule for some nodes inside one for all admitted nodes")
         };
