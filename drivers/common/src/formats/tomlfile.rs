@@ -123,7 +123,8 @@ pub fn parse<T>(
 #[derive(Debug)]
 pub struct Context<'t> {
     file: &'t Path,
-    text: &'t str,
+    /// The offset of each line feed.
+    line_ends: Vec<usize>,
     lines: BTreeMap<String, usize>,
     pub faults: Vec<Fault>,
     /// The first I/O error among the files that the configuration names.
@@ -131,10 +132,10 @@ pub struct Context<'t> {
 }
 
 impl<'t> Context<'t> {
-    pub fn new(file: &'t Path, text: &'t str) -> Self {
+    pub fn new(file: &'t Path, text: &str) -> Self {
         Self {
             file,
-            text,
+            line_ends: text.match_indices('\n').map(|(at, _)| at).collect(),
             lines: BTreeMap::new(),
             faults: Vec::new(),
             io_kind: None,
@@ -143,8 +144,7 @@ impl<'t> Context<'t> {
 
     /// The line that contains byte offset `at`, counted from 1.
     pub fn line(&self, at: usize) -> usize {
-        let before = self.text.as_bytes().iter().take(at);
-        1 + before.filter(|byte| **byte == b'\n').count()
+        1 + self.line_ends.partition_point(|end| *end < at)
     }
 
     /// Whether the file sets this dotted key in a table that has been read.
