@@ -187,7 +187,6 @@ impl StationAddress {
         let (host, port) = split(text, host_port)?;
         let (name, sockets) = match host.parse() {
             Ok(ip) => (None, vec![SocketAddr::new(ip, port)]),
-            // The system's resolver also reads the zone of an address such as `fe80::1%eth0`.
             Err(_) if secure => (Some((host.to_owned(), port)), Vec::new()),
             Err(_) => (Some((host.to_owned(), port)), look_up(host, port)),
         };
@@ -350,8 +349,16 @@ fn split<'t>(text: &str, host_port: &'t str) -> Result<(&'t str, u16), AddressEr
 
 /// Resolves a host. A failed lookup returns no addresses.
 fn look_up(host: &str, port: u16) -> Vec<SocketAddr> {
-    let found = (host, port).to_socket_addrs();
-    found.map(Iterator::collect).unwrap_or_default()
+    let resolve = |host: &str| Vec::from_iter((host, port).to_socket_addrs().into_iter().flatten());
+    let Some((Ok(ip), zone)) = host.split_once('%').map(|(ip, zone)| (ip.parse(), zone)) else {
+        return resolve(host);
+    };
+    // glibc accepts an interface's name as the zone only of a link-local address.
+    let mut sockets = resolve(&format!("fe80::1%{zone}"));
+    for socket in &mut sockets {
+        socket.set_ip(IpAddr::V6(ip));
+    }
+    sockets
 }
 
 /// Requires every address of a plain TCP host to be a loopback address.
@@ -615,8 +622,13 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn an_ipv6_zone_is_an_interface_name_or_number() {
-        let expected: SocketAddr = "[fe80::1%1]:7400".parse().unwrap();
-        for host in ["[fe80::1%lo]:7400", "[fe80::1%1]:7400"] {
+        for host in [
+            "[fe80::2%lo]:7400",
+            "[fe80::2%1]:7400",
+            "[::1%lo]:7400",
+            "[::1%1]:7400",
+        ] {
+            let expected: SocketAddr = host.replace("lo", "1").parse().unwrap();
             let text = format!("tls://{}@{host}", NodeId::new([7; 32]));
             assert_eq!(
                 StationAddress::parse(&text).unwrap().found(),
