@@ -81,6 +81,24 @@ fn a_terminal_shows_the_topics_of_a_wildcard_subscription() {
 }
 
 #[test]
+fn json_on_a_terminal_has_its_controls_escaped() {
+    if !is_available("script -qec true /dev/null") {
+        return;
+    }
+    let site = Site::new();
+    let readers = ["--json", "--json --signed"].map(|flags| {
+        site.shell(&format!(
+            "script -qec '\"$T\" sub demo/a --from open --count 1 {flags} $AT' /dev/null"
+        ))
+        .awaits("carried by")
+    });
+    site.publish("", "a\u{9b}b\u{202e}c").exits(0);
+    for reader in readers {
+        reader.awaits(r#""payload":"a\u009bb\u202ec""#);
+    }
+}
+
+#[test]
 fn wildcards_of_other_systems_get_a_hint() {
     let site = Site::new();
     for (filter, hints) in [

@@ -69,12 +69,15 @@ impl Printer {
 
     /// Appends a fact. With `--signed`, a line with its publisher's term may come first.
     pub(crate) fn fact(&mut self, out: &mut Vec<u8>, fact: &Delivery) {
+        let start = out.len();
         if self.raw {
             payload::write_raw(out, fact.payload());
-        } else if let Some(writer) = &mut self.signed {
-            writer.write_fact(out, fact);
         } else if self.json {
-            json::write_fact(out, fact);
+            match &mut self.signed {
+                Some(writer) => writer.write_fact(out, fact),
+                None => json::write_fact(out, fact),
+            }
+            self.escape_json(out, start);
         } else {
             self.template.write(out, fact, self.terminal);
         }
@@ -83,7 +86,9 @@ impl Printer {
     /// Appends a notice with `--json`, and otherwise logs it to standard error.
     pub(crate) fn notice(&mut self, out: &mut Vec<u8>, notice: &Notice) {
         if self.json {
+            let start = out.len();
             json::write_notice(out, notice, &self.stations);
+            self.escape_json(out, start);
             if let Some(limit) = self.limit.take() {
                 out.truncate(out.len() - "}\n".len());
                 out.extend(format!(",\"limit\":{limit}}}\n").bytes());
@@ -92,6 +97,15 @@ impl Printer {
             held.insert(proof.publisher, *proof);
         } else {
             log(self.notice_line(notice, format::now()));
+        }
+    }
+
+    /// On a terminal, escapes the controls that JSON allows in the lines from `start` on.
+    fn escape_json(&self, out: &mut Vec<u8>, start: usize) {
+        if self.terminal {
+            for line in String::from_utf8_lossy(&out.split_off(start)).lines() {
+                out.extend(format::printable_json(line).bytes().chain(*b"\n"));
+            }
         }
     }
 
