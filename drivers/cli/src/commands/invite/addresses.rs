@@ -16,6 +16,9 @@ use crate::commands::up::{last_start, reachable};
 use crate::terminal::exit::Failure;
 use crate::terminal::stderr::log;
 
+/// The longest name in the DNS, with a colon and a port.
+const MAX_HOST_BYTES: usize = 253 + 6;
+
 #[derive(Debug)]
 pub(super) struct Addresses {
     pub(super) stations: Vec<String>,
@@ -150,7 +153,8 @@ pub(super) fn split_host<'a>(
     host: &'a str,
     flag: &str,
 ) -> Result<(String, Option<&'a str>), Failure> {
-    if host.contains(['/', '@', ',', ' ']) || host.is_empty() {
+    let is_allowed = |c: char| c.is_alphanumeric() || "-._:[]%".contains(c);
+    if host.is_empty() || host.len() > MAX_HOST_BYTES || !host.chars().all(is_allowed) {
         return Err(Failure::usage(format!(
             "cannot use {flag}: write only a name or an IP address, and perhaps a port"
         )));

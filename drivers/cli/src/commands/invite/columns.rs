@@ -12,6 +12,7 @@ use crate::values::parse;
 /// The titles of a column of names. The first wins if a header has both.
 const NAME_TITLES: [&str; 2] = ["name", "serial"];
 const ID_TITLES: [&str; 2] = ["id", "pubkey"];
+const MAX_COLUMNS: usize = 1000;
 pub(super) const SEPARATORS: [char; 4] = ['\t', ';', ',', '|'];
 
 /// The number of a line that is wrong, and the reason.
@@ -50,6 +51,12 @@ pub(super) fn select(
     let Some(((_, titles), rows)) = rows.split_first() else {
         return Ok(Vec::new());
     };
+    if titles.len() > MAX_COLUMNS {
+        return Err((
+            first,
+            "it has over 1,000 columns. remove the unused ones".into(),
+        ));
+    }
     let name = name_column(titles).map_err(|why| (first, why.to_owned()))?;
     let id = id_column(titles, name, rows).map_err(|why| (first, why))?;
     if let Some(number) = find_count(rows, name, id) {
@@ -135,7 +142,8 @@ fn find_count(rows: &[Row], name: usize, id: Option<usize>) -> Option<usize> {
             && others.iter().all(|row| number(row, column).is_none())
     };
     let has_id = id.is_some_and(|id| parse::node(field(last, id)).is_ok());
-    (!others.is_empty() && !has_id && (0..last.1.len()).any(is_count)).then_some(last.0)
+    (!others.is_empty() && !has_id && (0..last.1.len().min(MAX_COLUMNS)).any(is_count))
+        .then_some(last.0)
 }
 
 /// Splits CSV whose lines end with `\n`.

@@ -12,7 +12,7 @@ mod odd_rows;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::File;
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::Path;
 
 use tidings::NodeId;
@@ -30,6 +30,9 @@ use crate::values::parse;
 const MAX_BYTES: u64 = 256 << 20;
 /// Ten times as many members as a station holds by default.
 const MAX_LINES: usize = 1_000_000;
+/// Enough line feeds and carriage returns for an empty line after each of [`MAX_LINES`].
+const MAX_BREAKS: usize = 5 * MAX_LINES;
+const MAX_LINE_BYTES: usize = 64 << 10;
 /// The most lines above a header.
 const MAX_TITLE_LINES: usize = 20;
 const HEADER_STEP: &str = ". in a table, call the column of names Name, and that of ids ID";
@@ -77,20 +80,12 @@ pub(super) fn parse_name(text: &str) -> Result<String, String> {
 /// Reads the members in a file, and logs which lines it has left out.
 pub(super) fn read(file: &Path) -> Result<Vec<Line>, Failure> {
     let unusable = |why: &str| Failure::usage(format!("cannot use {}: {why}", file.display()));
-    let mut bytes = Vec::new();
-    let read = File::open(file).and_then(|it| it.take(MAX_BYTES + 1).read_to_end(&mut bytes));
-    if read.map_err(|error| unusable(&textfile::describe(&error)))? as u64 > MAX_BYTES {
-        return Err(unusable(
-            "it exceeds 256 MiB. check that it is the right file",
-        ));
-    }
+    let bytes = File::open(file).and_then(read_within_limits);
+    let bytes = bytes.map_err(|error| unusable(&textfile::describe(&error)))?;
     let text = decode(&bytes);
     let mut lines = (text.split(['\n', '\r'])).filter(|line| line.contains(char::is_alphanumeric));
     if lines.nth(MAX_LINES).is_some() {
-        let limit = count(MAX_LINES as u64);
-        return Err(unusable(&format!(
-            "it has over {limit} lines. check that it is the right file, or split it"
-        )));
+        return Err(unusable(&too_many_lines()));
     }
     let table = parse_table(&text).map_err(|(line, why)| bad_line(file, line, why))?;
     if table.members.is_empty() {
@@ -128,6 +123,43 @@ pub(super) fn read(file: &Path) -> Result<Vec<Line>, Failure> {
         log(warning);
     }
     Ok(table.members)
+}
+
+/// Stops at the first limit that the file exceeds, so that a wrong file takes little time and
+/// memory.
+fn read_within_limits(mut file: File) -> io::Result<Vec<u8>> {
+    let refuse = |why: String| Err(io::Error::new(io::ErrorKind::InvalidData, why));
+    let too_large = |what: &str| refuse(format!("{what}. check that it is the right file"));
+    let (mut bytes, mut line_start, mut breaks) = (Vec::new(), 0, 0);
+    let length = file.metadata()?.len();
+    loop {
+        let start = bytes.len();
+        if length.max(start as u64) > MAX_BYTES {
+            return too_large("it exceeds 256 MiB");
+        }
+        if file
+            .by_ref()
+            .take(MAX_LINE_BYTES as u64)
+            .read_to_end(&mut bytes)?
+            == 0
+        {
+            return Ok(bytes);
+        }
+        let mut ends = memchr::memchr2_iter(b'\n', b'\r', &bytes[start..]).map(|at| start + at);
+        if ends.clone().next().unwrap_or(bytes.len()) - line_start > MAX_LINE_BYTES {
+            return too_large("a line exceeds 64 KiB");
+        }
+        breaks += ends.clone().count();
+        if breaks > MAX_BREAKS {
+            return refuse(too_many_lines());
+        }
+        line_start = ends.next_back().map_or(line_start, |end| end + 1);
+    }
+}
+
+fn too_many_lines() -> String {
+    let limit = count(MAX_LINES as u64);
+    format!("it has over {limit} lines. check that it is the right file, or split it")
 }
 
 pub(super) fn bad_line(file: &Path, number: usize, why: impl Display) -> Failure {

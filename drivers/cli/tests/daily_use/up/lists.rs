@@ -160,3 +160,27 @@ fn a_list_gives_the_right_members_or_invites_nobody() {
     names.sort_unstable();
     assert_eq!(names, ["ann", "guest", "host"]);
 }
+
+#[test]
+fn an_endless_list_is_refused_at_its_first_limit() {
+    let (site, _up) = realm(&[]);
+    for (source, why) in [
+        ("yes a | tr -d '\\n'", "a line exceeds 64 KiB"),
+        ("yes ''", "over 1,000,000 lines"),
+    ] {
+        let line = format!("env | {source} | $T invite team --names /dev/stdin");
+        site.shell(&line).exits(2).logged(why);
+    }
+    let wide = format!("Name{}\nann", ",".repeat(1000));
+    invite(&site, wide).exits(2).logged("over 1,000 columns");
+}
+
+#[test]
+fn a_host_that_is_no_name_or_address_invites_nobody() {
+    let (site, _up) = realm(&[]);
+    for host in [r#"'a"b'"#, "'a\nb'", "\"a'b\"", &"a".repeat(300)] {
+        let run = site.shell(&format!("$T invite team ann --host {host}"));
+        run.exits(2).logged("write only a name or an IP address");
+    }
+    assert_eq!(site.start("invite team --list").exits(0).out(), "");
+}
