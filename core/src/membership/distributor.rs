@@ -208,6 +208,10 @@ impl Distributor {
         // that a start without the setting erases no history.
         if let Some(time) = self.config.keep_keys {
             self.keys.keep_for(time);
+            // A first snapshot is due even without a key, so that the next run has this setting.
+            if stored.is_none() {
+                self.keys.mark_changed();
+            }
         }
         Ok(())
     }

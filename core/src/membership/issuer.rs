@@ -94,8 +94,6 @@ pub trait List {
 pub enum Refusal {
     /// The life is under a second, or longer than a record about this subject can last.
     Life(Subject),
-    /// Only a term can record a theft, and this key issues none.
-    NoTerms,
     /// The node's key was revoked as stolen.
     Stolen(NodeId),
     /// The record could not be signed.
@@ -112,7 +110,7 @@ pub struct Issuer<'a, L> {
 }
 
 impl<'a, L: List> Issuer<'a, L> {
-    /// Creates an issuer. It issues terms if it has a list for them.
+    /// Creates an issuer. A realm's key has a list of terms, and an organisation's has none.
     pub fn new(key: &'a dyn Signer, realm: RealmId, records: &'a L, terms: Option<&'a L>) -> Self {
         Self {
             key,

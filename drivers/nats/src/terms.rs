@@ -1,9 +1,9 @@
 //! Creates the stream for *terms*, the records of when each node was a member, only when the first
 //! one must be stored.
 //!
-//! A backbone without terms therefore needs nothing more from its NATS account than it did with
-//! release 0.1.3. If the account has no room for the stream, the running stations keep the terms in
-//! memory, and all other records are stored as usual.
+//! A backbone whose stations hold no terms therefore needs one stream fewer. If the account has no
+//! room for the stream, the running stations keep the terms in memory, and all other records are
+//! stored as usual.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -7,12 +7,15 @@ use std::time::Duration;
 use futures_core::Stream;
 use tidings::RealmId;
 use tidings::call::{Call, CallError};
+#[cfg(feature = "files")]
 use tidings::distributor::DistributorConfig;
 use tidings_common::OutgoingCall;
 use tidings_common::requests::{NodeHandle, OpenService};
 
 use crate::unfold::unfold;
-use crate::{Distributor, DistributorError, IncomingCall, Node, RemovedFile};
+#[cfg(feature = "files")]
+use crate::{Distributor, DistributorError, RemovedFile};
+use crate::{IncomingCall, Node};
 
 /// # Calls between nodes
 impl Node {
@@ -55,25 +58,30 @@ impl Node {
         .await
     }
 
-    /// Hands out an organisation's group keys until the handle is dropped. The node must trust the
-    /// realm's key, and the file must exist: see [`RemovedFile::create`].
+    /// Hands out an organisation's group keys until the handle is dropped (feature `files`). The
+    /// node must trust the realm's key, and the file must exist: see [`RemovedFile::create`].
+    ///
+    /// The keys outlast a restart in the folder `FILE.ID.data` beside that file, where `ID` is the
+    /// first 16 digits of the node's id. No member gets a key before it is stored. A write that
+    /// fails is logged, and repeated every second. Set [`DistributorConfig::keep_keys`] to the
+    /// time for which the stations keep facts. Otherwise the first start logs a warning.
     ///
     /// # Errors
-    /// The configuration is invalid, or the file cannot be read.
+    /// The configuration is invalid, the file cannot be read, or the folder cannot be used.
+    #[cfg(feature = "files")]
     pub fn start_distributor(
         &self,
         config: DistributorConfig,
         removed: RemovedFile,
     ) -> Result<Distributor, DistributorError> {
-        Distributor::start(self.client_ref(), config, removed)
+        let store = Distributor::default_store(&self.client_ref(), &config, &removed)?;
+        self.start_distributor_with_store(config, removed, store)
     }
 
-    /// Like [`start_distributor`](Self::start_distributor), with keys that outlast a restart
-    /// (feature `files`). No member gets a key before it is in the store. A write that fails is
-    /// logged, and repeated every second.
+    /// Like [`start_distributor`](Self::start_distributor), with the keys in another folder.
     ///
     /// # Errors
-    /// As for `start_distributor`, or the store's file cannot be used.
+    /// As for `start_distributor`.
     #[cfg(feature = "files")]
     pub fn start_distributor_with_store(
         &self,
@@ -89,7 +97,7 @@ impl Node {
                 let writer = writer.clone();
                 let written = tokio::task::spawn_blocking(move || writer.write(&snapshot)).await;
                 if !matches!(written, Ok(Some(()))) {
-                    tokio::time::sleep(Duration::from_secs(1)).await;
+                    tokio::time::sleep(tidings_common::KeyWriter::RETRY).await;
                 }
             }
         });

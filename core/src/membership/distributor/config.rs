@@ -171,6 +171,13 @@ impl DistributorConfig {
         self
     }
 
+    /// Whether [`keep_keys`](Self::keep_keys) was called. This serves our own drivers, and is not
+    /// part of the supported interface.
+    #[doc(hidden)]
+    pub fn has_keep_keys(&self) -> bool {
+        self.keep_keys.is_some()
+    }
+
     /// The longest restricted prefix that covers a group.
     pub(super) fn restriction(&self, group: &str) -> Option<(&String, &Restriction)> {
         self.restricted

@@ -158,6 +158,11 @@ impl GroupKeys {
         self.keep_ms = keep_ms;
     }
 
+    /// Makes a snapshot due.
+    pub(super) fn mark_changed(&mut self) {
+        self.revision += 1;
+    }
+
     pub(super) fn kept_for(&self) -> Duration {
         match self.keep_ms {
             FOREVER_MS => Duration::MAX,

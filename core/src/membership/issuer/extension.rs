@@ -108,11 +108,7 @@ impl<'a, L: List<Error = E>, E: From<Refusal> + 'a> Extension<'a, L, E> {
     /// Extends the record that has been adopted in place of the listed one, if that lasts too.
     fn extend_successor(self, now: WallMs) -> Job<'a, Report<E>, L> {
         let (issuer, subject) = (self.issuer, self.extended.record.statement().subject());
-        // Without terms, only its life tells a member's record from a guest's.
-        let lasts = |it: &Issued| {
-            it.is_lasting() || issuer.terms.is_none() && it.may_be_renewed_elsewhere()
-        };
-        let Some(adopted) = issuer.listed(&subject)?.filter(lasts) else {
+        let Some(adopted) = issuer.listed(&subject)?.filter(Issued::is_lasting) else {
             return Ok(Step::Done(report(0, Vec::new(), SentTerms::default())));
         };
         let offer = issuer.offer(now, vec![issuer.extended(now, &adopted.record)?])?;

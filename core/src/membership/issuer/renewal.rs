@@ -261,7 +261,7 @@ fn stolen_member(term: &Term) -> Option<Subject> {
     term.stolen_at.map(|_| Subject::Member(term.node))
 }
 
-/// Revokes the stolen keys that an outdated list, or a release without terms, has admitted.
+/// Revokes the stolen keys that an outdated list has admitted.
 fn revoke_stolen<'a, L: List>(
     now: WallMs,
     issuer: Issuer<'a, L>,

@@ -73,7 +73,7 @@ impl<'a, L: List> Issuer<'a, L> {
             if held.is_empty() {
                 return Ok(Step::Done(submitted));
             }
-            let nodes = (held.iter().filter_map(member)).filter(|_| self.terms.is_some());
+            let nodes = held.iter().filter_map(member);
             let keys = Vec::from_iter(nodes.map(|node| self.key_of(&Subject::Term(node))));
             Step::find(keys, move |now, terms| {
                 held.extend(terms.into_iter().flatten().flatten());

@@ -31,7 +31,7 @@ pub struct TermNotes {
     pub inviter: Option<Inviter>,
 }
 
-/// It does nothing for an issuer without terms.
+/// It does nothing for an organisation's key.
 #[derive(Debug)]
 pub(super) struct TermChange<'a, L, E> {
     issuer: Issuer<'a, L>,
@@ -49,9 +49,6 @@ impl<'a, L: List<Error = E>, E: From<Refusal> + 'a> TermChange<'a, L, E> {
         statements: &[Statement],
         notes: TermNotes,
     ) -> Result<Self, E> {
-        if issuer.terms.is_none() && notes.stolen_at.is_some() {
-            return Err(Refusal::NoTerms.into());
-        }
         let nodes = statements.iter().filter_map(|it| match it.subject() {
             Subject::Member(node) => Some(node),
             _ => None,

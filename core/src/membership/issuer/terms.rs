@@ -15,9 +15,6 @@ use super::{Answers, Issued, Issuer, Job, List, Listed, Refusal, Step, member};
 use crate::record::{Record, RecordError, Subject, Term, TermDraft};
 use crate::{NodeId, WallMs};
 
-/// How many members' terms are looked up to notice that the list of terms is lost.
-const LOSS_SAMPLE: usize = 16;
-
 /// A term that is to be listed, and the one that the stations hold for its node.
 type Wanted = (TermDraft, Option<Record>);
 
@@ -60,28 +57,13 @@ impl<'a, L: List> Issuer<'a, L> {
         Ok(terms)
     }
 
-    /// Finds out whether the stations have terms of this key, although it has no list of them.
-    pub fn has_lost_terms(self) -> Job<'a, bool, L> {
-        if self.terms.is_some() {
-            return Ok(Step::Done(false));
-        }
-        let listed = self.records.all()?.into_values().filter(Issued::is_lasting);
-        let nodes = listed.filter_map(|it| member(&it.record)).take(LOSS_SAMPLE);
-        let keys = Vec::from_iter(nodes.map(|node| self.key_of(&Subject::Term(node))));
-        Step::find(keys, |_, found| {
-            Ok(Step::Done(
-                found.iter().flatten().any(|held| !held.is_empty()),
-            ))
-        })
-    }
-
     /// Fails if a node's key is known to be stolen.
     pub fn check_admissible(self, node: NodeId) -> Result<(), L::Error> {
         Ok(self.drafts(&[node])?.iter().try_for_each(refuse_stolen)?)
     }
 
-    /// Returns each node's listed term, or nothing if the key issues none. The term also reflects
-    /// the listed record, which a release without terms may have issued.
+    /// Returns each node's listed term, or nothing for an organisation's key. The term also
+    /// reflects the listed record, which may be newer.
     pub fn drafts(self, nodes: &[NodeId]) -> Result<Vec<TermDraft>, L::Error> {
         let Some(terms) = self.terms else {
             return Ok(Vec::new());

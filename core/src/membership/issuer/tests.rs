@@ -17,7 +17,7 @@ const BOB: NodeId = NodeId::new([2; 32]);
 struct Host {
     key: SecretKey,
     records: MemoryList,
-    terms: Option<MemoryList>,
+    terms: MemoryList,
 }
 
 impl Host {
@@ -25,7 +25,7 @@ impl Host {
         Self {
             key: SecretKey::from_seed([7; 32]),
             records: MemoryList::default(),
-            terms: Some(MemoryList::default()),
+            terms: MemoryList::default(),
         }
     }
 
@@ -42,7 +42,7 @@ impl Host {
             &self.key,
             RealmId::of_name("demo"),
             &self.records,
-            self.terms.as_ref(),
+            Some(&self.terms),
         )
     }
 
@@ -205,14 +205,15 @@ fn an_adopted_record_is_renewed_only_if_its_term_says_so() {
 }
 
 #[test]
-fn without_terms_an_adopted_record_only_displaces_an_outdated_one() {
-    let (mut site, mut host) = start();
-    host.terms = None;
+fn a_record_whose_term_has_not_arrived_only_displaces_an_outdated_one() {
+    let (mut site, host) = start();
     site.order(&host, admit(ANN)).unwrap();
     let old = host.backup();
     site.order(&host, guest(ANN)).unwrap();
     site.order(&host, admit(BOB)).unwrap();
-    old.issuer().adopt(site.now, &site.store.all()).unwrap();
+    let mut records = site.store.all();
+    records.retain(|record| record.term().is_none());
+    old.issuer().adopt(site.now, &records).unwrap();
     assert_eq!([old.renews(ANN), old.renews(BOB)], [Some(false), None]);
 }
 
@@ -268,7 +269,7 @@ fn the_repair_of_a_record_from_the_future_overrides_no_later_order() {
 fn a_full_disk_stops_an_admission_but_no_revocation() {
     let (mut site, host) = start();
     site.order(&host, admit(ANN)).unwrap();
-    for list in host.terms.iter().chain([&host.records]) {
+    for list in [&host.terms, &host.records] {
         list.is_disk_full.set(true);
     }
     assert_eq!(site.order(&host, admit(BOB)).err(), Some(Failure::DiskFull));
@@ -369,8 +370,7 @@ fn the_renewal_completes_an_order_that_was_saved_first() {
 
 #[test]
 fn a_round_sends_the_services_first_and_few_of_the_records_that_the_station_holds() {
-    let (mut site, mut host) = start();
-    host.terms = None;
+    let (mut site, host) = start();
     let mut order = stating(directory());
     let nodes = (0..100).map(|number| NodeId::new([number; 32]));
     order

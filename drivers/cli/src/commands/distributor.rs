@@ -91,12 +91,12 @@ pub(crate) struct RunArgs {
     /// The file of removed nodes; created if missing [default: KEYFILE.removed]
     #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
     removed: Option<PathBuf>,
-    /// Store the keys in this folder until they end, so that a restart loses none [default: only in
-    /// memory]
+    /// The folder in which the keys are stored until they end [default: KEYFILE.data, or data in
+    /// a folder of tidings up]
     #[arg(long, value_name = "DIR", value_parser = parse::path_flag())]
     data: Option<PathBuf>,
-    /// Keep each key for this long after its period, so that members can open history, such as 30d
-    /// or forever [default: 70m, or the time of the last run with --data]
+    /// Keep each key for this long after its period, such as 30d or forever, and at least 70m.
+    /// Older history is unreadable. The first start needs it [default: as in the last run]
     #[arg(long, value_name = "TIME", value_parser = keep::parse_age)]
     keep_keys: Option<Duration>,
     /// Let the organisation's own 30-day grants count for as long as their holders are members
@@ -144,13 +144,17 @@ fn edit(args: &RemovalArgs, removed: bool) -> Result<(), Failure> {
 }
 
 async fn serve(args: &RunArgs) -> Result<(), Failure> {
-    let (removed, data) = (args.removed.as_deref(), args.data.as_deref());
     let config = args.config()?;
-    if let Some(key) = &args.node.key {
-        args.prepare_secret(key)?;
-    }
-    let issuer = revocations::find_issuer(&args.node);
-    let mut service = Service::start(config, &args.node, removed, data, issuer.as_ref())?;
+    let key = key_file(&args.node)?;
+    // A mistyped path must get neither a folder nor a secret.
+    keyfile::load(key)?;
+    let data = args.data_folder(key)?;
+    args.prepare_secret(key)?;
+    let (removed, issuer) = (
+        args.removed.as_deref(),
+        revocations::find_issuer(&args.node),
+    );
+    let mut service = Service::start(config, &args.node, removed, &data, issuer.as_ref())?;
     keyfile::log_identity(service.node.id(), true);
     let running = async {
         service.connected(&args.node).await?;
@@ -160,6 +164,12 @@ async fn serve(args: &RunArgs) -> Result<(), Failure> {
     Shutdown::cancels(running).await.transpose()?;
     service.close().await;
     Ok(())
+}
+
+fn key_file(args: &NodeArgs) -> Result<&Path, Failure> {
+    args.key.as_deref().ok_or_else(|| {
+        Failure::usage("cannot distribute keys: a temporary key has no delegation. add --key FILE")
+    })
 }
 
 /// A running distributor with its node.
@@ -182,32 +192,33 @@ impl<'a> Service<'a> {
         config: DistributorConfig,
         args: &NodeArgs,
         removed: Option<&Path>,
-        data: Option<&Path>,
+        data: &Path,
         issuer: Option<&'a Issuer>,
     ) -> Result<Self, Failure> {
-        let Some(key) = &args.key else {
-            return Err(Failure::usage(
-                "cannot distribute keys: a temporary key has no delegation. add --key FILE",
-            ));
-        };
+        let key = key_file(args)?;
         let removed = removed.map_or_else(|| key.with_added_extension("removed"), Path::to_owned);
         let secrets = secret::load(&SecretFile::beside(key))?;
+        let keys = KeyStore::path_in(data);
         // The first run stores a snapshot if it keeps history.
-        let lost = data.map(KeyStore::path_in);
-        let lost =
-            lost.filter(|keys| secrets.is_empty() && !keys.exists() && has_run(key, &removed));
+        let has_lost_keys = secrets.is_empty() && !keys.exists() && has_run(key, &removed);
         let revoked = issuer
             .map(revocations::revoked)
             .transpose()?
             .unwrap_or_default();
         let config = config.secrets(secrets).removed(revoked.iter().copied());
         // `up` creates the file of removed nodes, and so does each run that has stored keys.
-        let expects_removed = Folder::new(key.with_file_name("")).operator_file().exists()
-            || data.is_some_and(|data| KeyStore::path_in(data).exists());
-        let store = data.map(KeyStore::open).transpose()?;
+        let expects_removed =
+            Folder::new(key.with_file_name("")).operator_file().exists() || keys.exists();
+        let store = KeyStore::open(data)?;
         let node = node::start(args)?;
         let file = RemovedFile::new(&removed);
-        if file.create().map_err(|error| failure(&removed, &error))? {
+        let is_new = file.create().map_err(|error| failure(&removed, &error))?;
+        let listed = file.read().map_err(|error| failure(&removed, &error))?;
+        let started = node.start_distributor_with_store(config, file, store);
+        if is_new && started.is_err() {
+            // The next start would take the file for the trace of an earlier run.
+            std::fs::remove_file(&removed).ok();
+        } else if is_new {
             log(format_args!(
                 "created {} with no removed nodes",
                 removed.display()
@@ -219,11 +230,6 @@ impl<'a> Service<'a> {
                 ));
             }
         }
-        let listed = file.read().map_err(|error| failure(&removed, &error))?;
-        let started = match store {
-            Some(store) => node.start_distributor_with_store(config, file, store),
-            None => node.start_distributor(config, file),
-        };
         let service = Self {
             distributor: started.map_err(|error| failure(&removed, &error))?,
             node,
@@ -231,7 +237,7 @@ impl<'a> Service<'a> {
             listed,
             issuer,
             revoked,
-            key_file: key.clone(),
+            key_file: key.to_owned(),
         };
         if service
             .distributor
@@ -243,7 +249,7 @@ impl<'a> Service<'a> {
                 key.display()
             ));
         }
-        if let Some(keys) = lost.filter(|_| service.keeps_keys_for() > Some(LIVE_KEYS)) {
+        if has_lost_keys && service.keeps_keys_for() > Some(LIVE_KEYS) {
             log(format_args!(
                 "warning: this distributor has run before, but {} is missing. the sealed history of those runs cannot be opened. stop it and restore that file, if there is a copy",
                 keys.display()
@@ -417,19 +423,34 @@ impl<'a> Service<'a> {
 }
 
 impl RunArgs {
+    /// The folder of the keys. Fails if nothing says how long to keep them, because a distributor
+    /// cannot know how long the stations keep the facts that these keys decrypt.
+    fn data_folder(&self, key: &Path) -> Result<PathBuf, Failure> {
+        let up = Folder::new(key.with_file_name(""));
+        let folder = match &self.data {
+            Some(folder) => folder.clone(),
+            None if up.operator_file().exists() && up.distributor_key() == key => up.data(),
+            None => key.with_added_extension("data"),
+        };
+        let keys = KeyStore::path_in(&folder);
+        if self.keep_keys.is_none() && matches!(keys.try_exists(), Ok(false)) {
+            return Err(Failure::usage(format!(
+                "cannot distribute keys: a first start needs --keep-keys. add it with the time for which the stations keep facts, such as 30d, or 70m if they keep none. if an earlier run has stored keys, restore {} or name their folder with --data",
+                keys.display()
+            )));
+        }
+        Ok(folder)
+    }
+
     /// Creates the secret on request. An existing one keeps its rotation.
     fn prepare_secret(&self, key: &Path) -> Result<(), Failure> {
         let file = SecretFile::beside(key);
         let [path, _] = file.paths();
-        if self.derive_keys {
-            // A mistyped path must not get a secret.
-            keyfile::load(key)?;
-            if file.create(self.rotation.unwrap_or(DEFAULT_ROTATION))? {
-                log(format_args!(
-                    "created {}. back it up, and keep it private",
-                    path.display()
-                ));
-            }
+        if self.derive_keys && file.create(self.rotation.unwrap_or(DEFAULT_ROTATION))? {
+            log(format_args!(
+                "created {}. back it up, and keep it private",
+                path.display()
+            ));
         }
         if let Some((first, wanted)) = file.load()?.first().zip(self.rotation)
             && first.rotation() != wanted

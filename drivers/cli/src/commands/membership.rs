@@ -50,13 +50,11 @@ pub(crate) async fn realm(command: RealmCommand) -> Result<Exit, Failure> {
             delivery,
         } => {
             let issuer = Issuer::open_realm(&file)?;
-            if let Some(terms) = Terms::of(&issuer) {
-                let nodes = who.iter().filter_map(|statement| match statement {
-                    Statement::Member { node } => Some(*node),
-                    _ => None,
-                });
-                terms.check_returning(&Vec::from_iter(nodes), &[])?;
-            }
+            let nodes = who.iter().filter_map(|statement| match statement {
+                Statement::Member { node } => Some(*node),
+                _ => None,
+            });
+            Terms::new(&issuer).check_returning(&Vec::from_iter(nodes), &[])?;
             issue::run(&issuer, who, life, delivery).await
         }
         RealmCommand::Revoke {

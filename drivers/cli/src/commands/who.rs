@@ -128,17 +128,12 @@ async fn list(
 
     let mut services = distributors(node, RealmId::of_name(realm), &args.node, &members).await;
     let mut rows = Vec::from_iter(members.iter().map(Row::of));
-    let mut names = BTreeMap::new();
     if let Some(operator) = operator {
         services.extend(operator.distributor());
         rows.extend(operator.unlisted(&members)?);
-        names = operator.local_names();
     }
     // The distributor of a further host has that host's name, and stays in the list.
-    let prepare = |mut row: Row| {
-        row.name = row.name.or_else(|| names.get(&row.id).cloned());
-        (row.name.is_some() || !services.contains(&row.id)).then_some(row)
-    };
+    let prepare = |row: Row| (row.name.is_some() || !services.contains(&row.id)).then_some(row);
     let mut rows = Vec::from_iter(rows.into_iter().filter_map(prepare));
     rows.sort();
     let summary = rows::summary(&rows) + &coverage.remark_on_spares();

@@ -26,6 +26,7 @@ fn a_member_gets_a_key_while_either_host_is_frozen() {
         let file = File::create(&log).unwrap();
         let mut command = tidings(&["distributor", "run", "acme", "--key", key]);
         command.args(["--trust", trust, "--station", &station.address]);
+        command.args(["--keep-keys", "70m"]);
         command.stdout(file.try_clone().unwrap()).stderr(file);
         let distributor = Running::start(command.current_dir(&realm.folder));
         wait_until(|| fs::read_to_string(&log).unwrap().contains("is ready"));

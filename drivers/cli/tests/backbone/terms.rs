@@ -37,10 +37,7 @@ fn a_revoked_members_facts_stay_readable_at_every_station_until_its_key_is_stole
     let Some(mut realm) = Realm::with_flags(Nats::start(""), &["--keep=demo"]) else {
         return;
     };
-    // This station runs before the stream exists.
     let other = realm.station();
-    let renew = format!("record renew realm.key --station {}", realm.witness.address);
-    run_in(&realm.folder, &format!("{renew} --terms"));
     assert_eq!(publish(&realm.witness, &[&realm.key("bob")], "1\n2\n").0, 0);
     realm.issue("revoke", "bob");
     wait_until(|| replay(&realm, &other, "members").0.is_empty());

@@ -240,7 +240,7 @@ fn a_check_finds_the_keys_and_lists_that_a_backup_lacks() {
         let (run, mut changed) = (run.unwrap(), intact.clone());
         let at = intact.find(run).unwrap() + run.len() / 2;
         changed.replace_range(at..=at, if &intact[at..=at] == "0" { "1" } else { "0" });
-        // The file of terms is a switch, so a folder may lack it.
+        // An older folder has no file of terms until the next use of its key.
         let missing = (!file.ends_with("terms")).then_some(None);
         for content in [Some(changed), Some(String::new())]
             .into_iter()

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use tidings::RealmId;
+use tidings::distributor::DistributorConfig;
 use tidings_common::files::NodeConfig;
-use tidings_tokio::NodeBuilder;
+use tidings_tokio::{Distributor, NodeBuilder, RemovedFile};
 
-use crate::common::wait_until;
+use crate::common::{numbers, wait_until};
 use crate::daily_use::membership::{Realm, follow_manual};
 use crate::daily_use::site::{Process, utf16, windows};
 
@@ -20,8 +22,12 @@ struct Org {
 
 impl Org {
     fn new() -> Self {
+        Self::with_stations("")
+    }
+
+    fn with_stations(flags: &str) -> Self {
         let realm = Realm::new();
-        let stations = realm.mesh("");
+        let stations = realm.mesh(flags);
         let run = |line: String| realm.run(0, &line).out();
         let org = run("org create acme acme.key --realm demo".into());
         let [alice, bob, keys] =
@@ -47,18 +53,20 @@ impl Org {
     }
 
     fn distributor(&self, flags: &str) -> Process {
-        self.start(0, &format!("distributor run acme --key keys.key {flags}"))
+        let line = format!("distributor run acme --key keys.key --keep-keys 70m {flags}");
+        self.start(0, &line)
     }
 
     fn config_of_alice(&self) -> NodeConfig {
+        self.config("key = 'alice.key'\ngroup = 'demo/acme'\ngrant = 'alice.grant'")
+    }
+
+    fn config(&self, lines: &str) -> NodeConfig {
         let value = |flag: &str| flag.split_once('=').unwrap().1.to_owned();
         let (trust, at) = (value(&self.realm.trust), value(&self.stations[0].1));
-        let text = format!(
-            "[node]\nstations = ['{at}']\ntrust = ['{trust}']\n\
-             key = 'alice.key'\ngroup = 'demo/acme'\ngrant = 'alice.grant'"
-        );
-        self.realm.site.write("alice.toml", text);
-        NodeConfig::load(self.realm.site.folder.join("alice.toml")).unwrap()
+        let text = format!("[node]\nstations = ['{at}']\ntrust = ['{trust}']\n{lines}");
+        self.realm.site.write("node.toml", text);
+        NodeConfig::load(self.realm.site.folder.join("node.toml")).unwrap()
     }
 
     /// Runs `pub` or `sub` in the group. Alice uses the distributor's station, and Bob the other.
@@ -72,6 +80,87 @@ impl Org {
 fn the_commands_of_the_manual_do_what_it_says() {
     let background = follow_manual("membership.md", "Group keys");
     assert_eq!(background[3].out(), "for members\n");
+}
+
+#[test]
+fn only_the_first_start_needs_the_time_to_keep_keys() {
+    let (realm, run) = (Realm::new(), "distributor run acme --key keys.key AT");
+    let start = |flags: &str| realm.site.start(&format!("{run} {} {flags}", realm.trust));
+    start("--keep-keys 70m").exits(2).logged("no such file");
+    realm.site.keygen("keys.key");
+    for flags in ["", "--data keys", "--derive-keys"] {
+        start(flags).exits(2).logged("needs --keep-keys");
+    }
+    for name in ["keys", "keys.key.data", "keys.key.secret"] {
+        assert!(!realm.site.folder.join(name).exists(), "{name}");
+    }
+    for flags in ["--keep-keys 70m", ""] {
+        drop(start(flags).awaits("key: "));
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn stored_facts_stay_readable_after_a_restart_without_flags() {
+    let org = Org::with_stations("--keep demo=30d");
+    let start = |flags| org.start(0, &format!("distributor run acme --key keys.key {flags}"));
+    let distributor = start("--keep-keys 30d").awaits("is ready");
+    let publisher = org.member("alice", "pub demo/acme/a");
+    publisher.feed(numbers(0, 10)).exits(0);
+    drop(distributor);
+    let distributor = start("").awaits("is ready");
+    assert!(!distributor.err().contains("warning"));
+    let replay = "sub demo/acme/a --from members --since start --until-now";
+    assert_eq!(org.member("alice", replay).exits(0).out(), numbers(0, 10));
+}
+
+/// Starts the distributor twice with `host`, which returns its node and its handle.
+fn a_hosted_distributor_keeps_its_keys<N>(
+    host: impl Fn(NodeConfig, DistributorConfig, RemovedFile) -> (N, Distributor),
+) {
+    let org = Org::with_stations("--keep demo=30d");
+    let removed = RemovedFile::new(org.realm.site.folder.join("removed"));
+    removed.create().unwrap();
+    let (month, config) = (
+        Duration::from_secs(30 * 86_400),
+        DistributorConfig::new(RealmId::of_name("demo"), "acme"),
+    );
+    let start = |config| {
+        let (node, distributor) = host(org.config("key = 'keys.key'"), config, removed.clone());
+        wait_until(|| distributor.status().unwrap().ready.is_ok());
+        assert_eq!(distributor.status().unwrap().keep_keys, month);
+        (distributor, node)
+    };
+    let first = start(config.clone().keep_keys(month));
+    let publisher = org.member("alice", "pub demo/acme/a");
+    publisher.feed(numbers(0, 10)).exits(0);
+    drop(first);
+    let _second = start(config);
+    let replay = "sub demo/acme/a --from members --since start --until-now";
+    assert_eq!(org.member("alice", replay).exits(0).out(), numbers(0, 10));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_distributor_on_tokio_keeps_its_keys_across_a_restart() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let _entered = runtime.enter();
+    a_hosted_distributor_keeps_its_keys(|node, config, removed| {
+        let node = NodeBuilder::from(node.subscriber().unwrap());
+        let node = node.start().unwrap();
+        let distributor = node.start_distributor(config, removed).unwrap();
+        (node, distributor)
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_distributor_on_mio_keeps_its_keys_across_a_restart() {
+    a_hosted_distributor_keeps_its_keys(|node, config, removed| {
+        let node = tidings_mio::Node::start(node.subscriber().unwrap()).unwrap();
+        let distributor = node.start_distributor(config, removed).unwrap();
+        (node, distributor)
+    });
 }
 
 #[test]
@@ -113,7 +202,7 @@ fn members_pull_keys_and_a_removal_survives_a_kill() {
         .awaits("loaded the new alice.grant");
     distributor
         .stops("-TERM", 0)
-        .logged("under demo/acme: 1 not_a_member, 2 would_refuse");
+        .logged("under demo/acme: 1 not_a_member, 1 would_refuse");
 }
 
 #[test]
@@ -169,7 +258,7 @@ fn mistakes_name_the_next_step_and_publish_nothing() {
     org.distributor("--refusing demo/other")
         .exits(2)
         .logged("second segment");
-    org.start(0, "distributor run acme --key bob.key")
+    org.start(0, "distributor run acme --key bob.key --keep-keys 70m")
         .awaits("org delegate --distributor");
 }
 

@@ -246,7 +246,8 @@ fn a_killed_station_keeps_every_acknowledged_record_and_tombstone() {
 
     let (_station, at) = realm.station("--data data");
     let replay = realm.run(4, &format!("record put old {at}"));
-    assert_eq!(replay.err().matches("(superseded)").count(), 60);
+    let is_superseded = |line: &&str| shows(line, "cannot store member …(superseded)");
+    assert_eq!(replay.err().lines().filter(is_superseded).count(), 60);
     realm.find(4, &node(29), &at).logged("withdrawn");
     realm.find(0, &node(59), &at);
 }

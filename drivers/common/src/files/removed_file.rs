@@ -34,6 +34,14 @@ impl RemovedFile {
         Self { path: path.into() }
     }
 
+    /// The folder beside this file in which a node's distributor stores its keys by default.
+    /// Several distributors may share the file, so the name has the start of the node's id.
+    #[cfg(feature = "files")]
+    pub(crate) fn data_folder(&self, node: NodeId) -> PathBuf {
+        let id = node.to_string();
+        self.path.with_added_extension(format!("{id:.16}.data"))
+    }
+
     /// Creates the file with no nodes unless it exists. Returns whether it was created.
     ///
     /// # Errors

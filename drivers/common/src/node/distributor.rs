@@ -33,7 +33,8 @@ pub struct Distributor {
 }
 
 impl Distributor {
-    /// Starts a distributor for a driver. Applications use `Node::start_distributor`.
+    /// Starts a distributor that holds its keys only in memory, for a driver of your own.
+    /// Applications use `Node::start_distributor`, which stores them.
     ///
     /// # Errors
     /// The configuration is invalid, or the file cannot be read.

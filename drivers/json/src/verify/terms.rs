@@ -31,7 +31,7 @@ const SPOOL_BYTES: usize = 1 << 20;
 /// The most publishers of trusted realms in one file.
 const MAX_PUBLISHERS: usize = 1 << 20;
 
-const NO_TERM: &str = "has no term. export with sub --from invited, or fetch the terms with --config FILE. in a realm without terms, list the publishers with --from node:ID";
+const NO_TERM: &str = "has no term. export with sub --from invited, or fetch the terms with --config FILE. or else list the publishers with --from node:ID";
 
 pub(super) struct Terms {
     pub(super) realm_keys: BTreeMap<RealmId, KeyId>,

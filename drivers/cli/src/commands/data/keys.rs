@@ -110,13 +110,13 @@ impl Findings<'_> {
     fn check_issuer(&mut self, key: &Path, is_up: bool) {
         let mut opened = None;
         self.check(&key.with_added_extension("records"), key, || {
-            let issuer = opened.insert(Issuer::open(key)?);
+            let issuer = opened.insert(Issuer::open_to_read(key)?);
             match issuer.issued()?.is_empty() && is_up {
                 true => Err(Failure::usage("it lists no record")),
                 false => Ok(()),
             }
         });
-        if let Some(terms) = opened.as_ref().and_then(Terms::of) {
+        if let Some(terms) = opened.as_ref().map(Terms::new) {
             self.check(&key.with_added_extension("terms"), key, || {
                 terms.all().map(drop)
             });

@@ -328,9 +328,8 @@ fn open_stores(data: &Path, settings: &StationPart) -> Fallible<(Vec<LogStore>, 
 /// Adds the revocations and thefts in the folder's lists, which may be newer than its records.
 fn add_revocations(folder: &Folder, records: &mut Vec<Record>) {
     let revocations = |key: &Path| {
-        let issuer = Issuer::open(key)?;
-        let terms = Terms::of(&issuer).map(Terms::all).transpose()?;
-        let terms = terms.into_iter().flat_map(|all| all.into_values());
+        let issuer = Issuer::open_to_read(key)?;
+        let terms = Terms::new(&issuer).all()?.into_values();
         let is_theft = |record: &Record| record.term().is_some_and(|it| it.stolen_at.is_some());
         let mut found = issuer.tombstones()?;
         found.extend(terms.map(|listed| listed.record).filter(is_theft));

@@ -27,7 +27,7 @@ pub(super) fn find_issuer(args: &NodeArgs) -> Option<Issuer> {
     for folder in args.key.iter().chain(&args.config).map(|file| beside(file)) {
         let key = folder.realm_key();
         if key.exists() {
-            match Issuer::open_realm(&key) {
+            match Issuer::open_to_read(&key) {
                 Ok(issuer) if args.trust.contains(&issuer.trust()) => return Some(issuer),
                 Ok(_) => {}
                 Err(failure) => why = Some(failure.to_string()),

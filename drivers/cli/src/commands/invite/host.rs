@@ -18,8 +18,7 @@ use tidings_common::StationAddress;
 use super::addresses::{Addresses, split_host};
 use super::member::Member;
 use crate::commands::distributor::secret_files;
-use crate::commands::membership::Terms;
-use crate::commands::up::folder::{Folder, Realm, stations_line, unwritable, write};
+use crate::commands::up::folder::{Folder, stations_line, unwritable, write};
 use crate::commands::up::station_file;
 use crate::commands::up::untrusted::Untrusted;
 use crate::files::keyfile;
@@ -39,7 +38,7 @@ pub(super) async fn invite(
 ) -> Result<Exit, Failure> {
     let (folder, realm) = (&member.folder, &member.realm);
     let settings = Config::load_or_default(Some(&folder.station_file()))?.station;
-    let own = check(folder, realm, &settings)?;
+    let own = check(folder, &settings)?;
     if host.is_none() && stations.len() == 1 && !own.ip().is_loopback() {
         return Err(refuse(
             "the new host must know this one. add --host with this host's name",
@@ -138,7 +137,7 @@ pub(super) fn draft_station(
 }
 
 /// Checks that several hosts can share the realm. Returns where this one listens.
-fn check(folder: &Folder, realm: &Realm, settings: &StationPart) -> Result<SocketAddr, Failure> {
+fn check(folder: &Folder, settings: &StationPart) -> Result<SocketAddr, Failure> {
     if !Untrusted::of(folder)?.is_empty() {
         return Err(refuse(
             "the new host would get every key, but this realm has an untrusted station. add --untrusted",
@@ -151,7 +150,6 @@ fn check(folder: &Folder, realm: &Realm, settings: &StationPart) -> Result<Socke
             !settings.backbone.is_requested(),
             "--backbone nats://HOST:PORT",
         ),
-        (Terms::of(&realm.issuer).is_none(), "--terms"),
         (
             secret_files(&folder.distributor_key()).is_empty(),
             "--derive-keys",

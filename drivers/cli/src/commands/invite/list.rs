@@ -60,8 +60,8 @@ pub(super) fn run(
     // The realm's list drops a guest a month after its invitation.
     let forgotten = names.iter().filter(|(node, _)| !listed.contains_key(node));
     rows.extend(forgotten.map(|(node, name)| (Some(name), *node, Standing::Ended, None)));
-    if let Some(terms) = Terms::of(&realm.issuer).filter(|_| with_former) {
-        let mut nameless = terms.nameless()?;
+    if with_former {
+        let mut nameless = Terms::new(&realm.issuer).nameless()?;
         nameless
             .retain(|it| *it != distributor && !listed.contains_key(it) && !names.contains_key(it));
         rows.extend(
@@ -89,8 +89,7 @@ pub(super) fn run(
     });
     rows.sort();
 
-    let inviters = Terms::of(&realm.issuer).map(Terms::inviters).transpose()?;
-    let inviters = inviters.unwrap_or_default();
+    let inviters = Terms::new(&realm.issuer).inviters()?;
     let width = names
         .values()
         .map(|name| shown(name).chars().count())

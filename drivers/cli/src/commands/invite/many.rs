@@ -72,11 +72,9 @@ impl Invitations<'_> {
                 Err(why) => return Err(names::bad_line(file, line.number, why)),
             }
         }
-        if let Some(terms) = Terms::of(&self.realm.issuer) {
-            let names = Vec::from_iter(new.iter().map(|(line, _)| (line.name.as_str(), line.id)));
-            let nodes = Vec::from_iter(new.iter().filter_map(|(line, _)| line.id));
-            terms.check_returning(&nodes, &names)?;
-        }
+        let names = Vec::from_iter(new.iter().map(|(line, _)| (line.name.as_str(), line.id)));
+        let nodes = Vec::from_iter(new.iter().filter_map(|(line, _)| line.id));
+        Terms::new(&self.realm.issuer).check_returning(&nodes, &names)?;
 
         let (invited, skipped) = (count(new.len() as u64), count(present.len() as u64));
         let exit = self.invite(&new).await?.max(self.resend(present).await?);
@@ -100,11 +98,8 @@ impl Invitations<'_> {
     /// them.
     fn holders(&self) -> Result<BTreeMap<String, Vec<NodeId>>, Failure> {
         self.realm.issuer.issued()?;
-        let names = Terms::of(&self.realm.issuer)
-            .map(Terms::names)
-            .transpose()?;
         let mut holders = BTreeMap::<_, Vec<_>>::new();
-        for (node, name) in names.into_iter().flatten() {
+        for (node, name) in Terms::new(&self.realm.issuer).names()? {
             holders.entry(name).or_default().push(node);
         }
         Ok(holders)

@@ -64,10 +64,6 @@ impl Member {
         if filters.is_empty() {
             return Ok(self);
         }
-        if Terms::of(&self.realm.issuer).is_none() {
-            let why = "an inviter needs terms. first add --terms to tidings up";
-            return Err(self.refuse("invite", why));
-        }
         let why = "--inviter takes up to 16 valid filters, such as 'demo/acme/**'. none may begin with _, and with the group they may have 1024 bytes";
         let inviter = Inviter::new(self.realm.group.clone(), filters);
         self.inviter = Some(inviter.ok_or_else(|| self.refuse("invite", why))?);
@@ -102,9 +98,9 @@ impl Member {
         if is_taken(id)? {
             return Err(self.refuse("invite", "that node is already a member. check the --id"));
         }
-        if let Some((node, terms)) = id.zip(Terms::of(&self.realm.issuer)) {
+        if let Some(node) = id {
             self.realm.issuer.rules().check_admissible(node)?;
-            terms.check_returning(&[node], &[])?;
+            Terms::new(&self.realm.issuer).check_returning(&[node], &[])?;
         }
         Ok(())
     }
@@ -174,10 +170,9 @@ impl Member {
             None => "it holds a secret key, so hand it over in private".to_owned(),
         };
         let (program, group) = (format::program(), &self.realm.group);
-        let source = Terms::of(&self.realm.issuer).map_or("members", |_| "invited");
         print(&format!(
             "wrote {name}/. {next}. then, in two terminals:\n\n  \
-             {program} sub {group}/news --config {name}/{CONFIG} --from {source}\n\n  \
+             {program} sub {group}/news --config {name}/{CONFIG} --from invited\n\n  \
              {program} pub {group}/news --config {name}/{CONFIG} -m hello\n\n"
         ))
         .map(|_| exit)
@@ -294,7 +289,7 @@ impl Member {
             return Ok(Vec::new());
         };
         // A damaged file of terms must not block a revocation.
-        let named = Terms::of(&self.realm.issuer).and_then(|terms| terms.named(&self.name).ok());
+        let named = Terms::new(&self.realm.issuer).named(&self.name);
         let mut nodes = named.unwrap_or_default();
         if let Some(filed) = read_id(file)?.filter(|filed| !nodes.contains(filed)) {
             nodes.insert(0, filed);

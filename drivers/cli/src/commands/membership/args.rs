@@ -215,10 +215,6 @@ pub(crate) struct RenewArgs {
     /// Do not warn of the grants that a distributor with --extend-grants extends
     #[arg(long)]
     pub(super) extend_grants: bool,
-    /// From now on, issue terms with each realm's key, so that --from invited accepts the earlier
-    /// facts of former members; creates FILE.terms
-    #[arg(long)]
-    pub(super) terms: bool,
     #[command(flatten)]
     pub(super) stations: StationsArgs,
 }

@@ -9,7 +9,7 @@ use tidings::WallMs;
 use tidings::code::RecordRefusal;
 use tidings::crypto::Profile;
 use tidings::grant::{Capability, Grant};
-use tidings::internal::issuer::{Issued, Listed};
+use tidings::internal::issuer::Issued;
 use tidings::record::{Record, RecordError, Statement, Subject, Term};
 
 use super::issuer::Issuer;
@@ -40,8 +40,7 @@ pub(super) fn list(issuer: &Issuer, as_json: bool) -> Result<Exit, Failure> {
 
 /// Runs `tidings record list --terms`.
 pub(super) fn list_terms(issuer: &Issuer, as_json: bool) -> Result<Exit, Failure> {
-    let terms = Terms::of(issuer).map(Terms::all).transpose()?;
-    let terms = terms.into_iter().flat_map(Listed::into_values);
+    let terms = Terms::new(issuer).all()?.into_values();
     let mut rows: Vec<Row> = terms.map(|term| record_row(&term.record)).collect();
     rows.sort_by(|a, b| a.0.cmp(&b.0));
     print_rows(rows, as_json)

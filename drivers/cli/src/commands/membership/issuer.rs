@@ -16,11 +16,14 @@ use tidings::grant::Grant;
 use tidings::internal::issuer::{self as rules, Listed, Refusal};
 use tidings::record::{Record, key_id};
 use tidings::{KeyId, NodeId, RealmId};
+use tidings_common::StateFile;
 
 use super::list::{Contents, List, Owner, Stamp, unusable};
 use super::now;
+use crate::commands::up::folder::Folder;
 use crate::files::keyfile;
 use crate::terminal::exit::Failure;
+use crate::terminal::stderr::log;
 
 /// How long an expired grant stays listed.
 const EXPIRED_GRANT_MS: i64 = 30 * 86_400_000;
@@ -33,12 +36,12 @@ pub(crate) struct Issuer {
     realm: RealmId,
     /// `KEY.records`.
     pub(super) records: List,
-    /// `KEY.terms`, which only a realm's key may have. Releases without terms leave it alone.
+    /// `KEY.terms`. An organisation's key has no such file.
     pub(super) terms: List,
 }
 
 impl Issuer {
-    /// Creates an empty list, and the key unless it exists.
+    /// Creates empty lists, and the key unless it exists.
     pub(crate) fn create(
         file: &Path,
         realm_name: String,
@@ -60,12 +63,55 @@ impl Issuer {
             realm_name,
             org,
         };
-        let records = List::new(list, &owner);
-        records.create(&[])?;
-        Ok(Self::new(key, file, records, owner))
+        let issuer = Self::new(key, file, List::new(list, &owner), owner);
+        // The list of records comes last, because it keeps the command from being repeated.
+        if issuer.org().is_none() {
+            issuer.terms.create(&[])?;
+        }
+        issuer.records.create(&[])?;
+        Ok(issuer)
     }
 
+    /// Opens the key, and gives a realm's key its file of terms if it lacks one.
     pub(crate) fn open(file: &Path) -> Result<Self, Failure> {
+        let issuer = Self::load(file)?;
+        // A failure must not block a revocation. Whatever needs the terms fails by itself.
+        if issuer.org().is_none()
+            && !issuer.terms.exists()
+            && let Err(failure) = issuer.begin_terms()
+        {
+            log(format_args!("warning: the terms are not saved: {failure}"));
+        }
+        Ok(issuer)
+    }
+
+    /// Opens the key for a command that must change no file. Missing terms read as none.
+    pub(crate) fn open_to_read(file: &Path) -> Result<Self, Failure> {
+        let issuer = Self::load(file)?;
+        issuer.terms.assume(&[]);
+        Ok(issuer)
+    }
+
+    /// Gives each present member a term, with its name if the key is in a folder of `up`.
+    fn begin_terms(&self) -> Result<(), Failure> {
+        let folder = Folder::new(self.key_file.with_file_name(""));
+        let is_up = folder.operator_file().exists();
+        let names = is_up.then(|| folder.filed_names()).unwrap_or_default();
+        let name = |node| names.get(&node).cloned();
+        let terms = self.rules().first_terms(now(), name)?;
+        self.terms.assume(&terms);
+        self.terms.create(&terms)?;
+        // Root may run a command on the key of a service.
+        let [records, file] = ["records", "terms"].map(|it| self.key_file.with_added_extension(it));
+        StateFile::copy_owner(&records, &file).ok();
+        log(format_args!(
+            "created {} with the terms of the present members. if this key had that file before, restore it, or the terms of former members and stolen keys may lapse within 30 days",
+            file.display()
+        ));
+        Ok(())
+    }
+
+    fn load(file: &Path) -> Result<Self, Failure> {
         let list = file.with_added_extension("records");
         if !list.exists() {
             let why = format!(
@@ -118,11 +164,6 @@ impl Issuer {
         self.owner.org.as_deref()
     }
 
-    /// Whether this key issues terms. The file is the switch.
-    pub(super) fn has_terms(&self) -> bool {
-        self.org().is_none() && self.terms.exists()
-    }
-
     pub(crate) fn realm(&self) -> RealmId {
         self.realm
     }
@@ -147,7 +188,7 @@ impl Issuer {
 
     /// The rules of membership, applied to this key and its lists.
     pub(crate) fn rules(&self) -> rules::Issuer<'_, List> {
-        let terms = self.has_terms().then_some(&self.terms);
+        let terms = self.org().is_none().then_some(&self.terms);
         rules::Issuer::new(&self.key, self.realm, &self.records, terms)
     }
 
@@ -221,7 +262,6 @@ impl From<Refusal> for Failure {
                 subject.type_name(),
                 humantime::format_duration(Duration::from_millis(subject.max_life_ms()))
             ),
-            Refusal::NoTerms => "cannot use --stolen: this realm has no terms, and nothing was revoked. omit --stolen, or first add --terms to tidings up or tidings record renew".into(),
             Refusal::Stolen(node) => format!(
                 "cannot admit {node}: its key was revoked as stolen. give its owner a new key"
             ),

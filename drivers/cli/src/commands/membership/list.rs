@@ -42,13 +42,19 @@ struct Known {
     contents: Contents,
     /// The text of `contents`, and the stamp that it had. `None` if the two may differ.
     source: Option<(String, Option<Stamp>)>,
+    /// Whether `contents` stand for the file until it exists.
+    is_unwritten: bool,
 }
 
 impl List {
     /// Names a list that may not exist yet.
     pub(super) fn new(path: PathBuf, owner: &Owner) -> Self {
         let (contents, source) = (Contents::empty(path.clone(), owner), None);
-        let known = Mutex::new(Known { contents, source });
+        let known = Mutex::new(Known {
+            contents,
+            source,
+            is_unwritten: false,
+        });
         Self { path, known }
     }
 
@@ -57,7 +63,11 @@ impl List {
         let (stamp, text) = (stamp(&path), read_text(&path)?);
         let (contents, owner) = Contents::parse(path.clone(), &text, key)?;
         let source = Some((text, stamp));
-        let known = Mutex::new(Known { contents, source });
+        let known = Mutex::new(Known {
+            contents,
+            source,
+            is_unwritten: false,
+        });
         Ok((Self { path, known }, owner))
     }
 
@@ -80,6 +90,13 @@ impl List {
             known.contents.set_records(records);
             self.write(known, file)
         })
+    }
+
+    /// Lets these records stand for the file until it exists. The first change then writes them.
+    pub(super) fn assume(&self, records: &[Issued]) {
+        let mut known = self.known();
+        known.contents.set_records(records);
+        (known.source, known.is_unwritten) = (None, true);
     }
 
     /// Calls `read` with the current contents.
@@ -134,6 +151,9 @@ impl List {
     }
 
     fn load(&self, known: &mut Known) -> Result<(), Failure> {
+        if known.is_unwritten && !self.exists() {
+            return Ok(());
+        }
         let (stamp, text) = (self.stamp(), read_text(&self.path)?);
         if known.source.as_ref().is_none_or(|(last, _)| *last != text) {
             known.contents.replace(&text)?;

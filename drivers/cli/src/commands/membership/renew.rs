@@ -9,8 +9,6 @@
 //! A failure of one key is logged, and stops neither the other keys nor later rounds. Without an
 //! interval, there is one round, whose result is the exit code.
 
-use std::collections::BTreeMap;
-
 use futures_util::future::join_all;
 use tidings::internal::issuer::{self as rules, Part, Schedule};
 use tidings::record::Record;
@@ -22,7 +20,6 @@ use super::issue::answered;
 use super::issuer::Issuer;
 use super::lapses::{Grants, Lapses};
 use super::stations::Stations;
-use super::terms::Terms;
 use super::{inspect, member, now};
 use crate::commands::monitor::{Monitor, RenewalMetrics};
 use crate::settings::node_args::NodeArgs;
@@ -42,9 +39,6 @@ pub(super) async fn run(args: RenewArgs) -> Result<Exit, Failure> {
     let metrics = RenewalMetrics::default();
     let lapses = Lapses::new(args.every, grants, Names::default(), metrics.clone());
     let node = args.stations.load()?;
-    for issuer in issuers.iter().filter(|_| args.terms) {
-        Terms::enable(issuer, &BTreeMap::new())?;
-    }
     let mut renewal = Renewal::start(issuers.iter().collect(), node, lapses)?;
     if let Some(address) = args.metrics {
         Monitor::bind(address)?.start(metrics);
@@ -100,7 +94,6 @@ struct RenewedKey<'a> {
     /// How many records the present round has renewed, and how many it has left as they were.
     /// `None` after a failure.
     counts: Option<(usize, usize)>,
-    has_checked_for_lost_terms: bool,
     has_warned_of_old_stations: bool,
 }
 
@@ -219,15 +212,11 @@ impl<'a> Renewal<'a> {
 
 impl<'a> RenewedKey<'a> {
     fn start(issuer: &'a Issuer, node: &NodeArgs) -> Result<Self, Failure> {
-        // Stations give terms only to their signer, and a key may begin to issue them at any time.
-        let mut node = node.clone();
-        node.key.take_if(|_| issuer.org().is_none());
         Ok(Self {
             issuer,
-            stations: Stations::start(Stations::for_issuer(issuer, node))?,
+            stations: Stations::start(Stations::for_issuer(issuer, node.clone()))?,
             state: rules::Renewal::default(),
             counts: None,
-            has_checked_for_lost_terms: false,
             has_warned_of_old_stations: false,
         })
     }
@@ -274,18 +263,6 @@ impl<'a> RenewedKey<'a> {
 
     async fn renew_terms(&mut self, horizon: WallMs, names: &Names) -> Result<Exit, Failure> {
         let (rules, stations) = (self.issuer.rules(), &self.stations);
-        if !self.has_checked_for_lost_terms && stations.run(rules.has_lost_terms()).await? {
-            log(format_args!(
-                "warning: the station has terms, but the key's folder lacks {}.terms, so they lapse within 30 days. restore that file, or start again with --terms",
-                self.issuer
-                    .key_file
-                    .file_name()
-                    .unwrap_or_default()
-                    .display()
-            ));
-        }
-        self.has_checked_for_lost_terms = true;
-
         let job = self
             .state
             .terms(now(), rules, horizon, &|node| names.get(node));

@@ -40,9 +40,9 @@ pub(super) struct Stations {
 
 impl Stations {
     /// Makes a node use the issuer's key, for which a full station still has room. Stations give
-    /// terms to their signer, so with terms that key even replaces a configured one.
+    /// terms to their signer, so a realm's key even replaces a configured one.
     pub(super) fn for_issuer(issuer: &Issuer, mut args: NodeArgs) -> NodeArgs {
-        if issuer.has_terms() || args.key.is_none() {
+        if issuer.org().is_none() || args.key.is_none() {
             args.key = Some(issuer.key_file.clone());
         }
         args

@@ -1,5 +1,5 @@
-//! Creates and reads `KEY.terms`, the file of *terms*, in which a realm's key records when each
-//! node was a member, and under which name.
+//! Reads `KEY.terms`, the file of *terms*, in which a realm's key records when each node
+//! was a member, and under which name.
 //!
 //! The commands use it to map between names and nodes, and to keep a former member from returning
 //! under a name that another member has.
@@ -15,25 +15,17 @@ use super::now;
 use crate::terminal::exit::Failure;
 use crate::values::names::shown;
 
-/// The terms of an issuer that has the file `KEY.terms`.
+/// The terms of a realm's key.
 #[derive(Clone, Copy)]
 pub(crate) struct Terms<'a>(&'a Issuer);
 
 impl<'a> Terms<'a> {
     pub(crate) fn of(issuer: &'a Issuer) -> Option<Self> {
-        issuer.has_terms().then_some(Self(issuer))
+        issuer.org().is_none().then_some(Self(issuer))
     }
 
-    /// Creates the file, unless it exists.
-    pub(crate) fn enable(
-        issuer: &'a Issuer,
-        names: &BTreeMap<NodeId, String>,
-    ) -> Result<(), Failure> {
-        if issuer.org().is_some() || issuer.has_terms() {
-            return Ok(());
-        }
-        let terms = (issuer.rules()).first_terms(now(), |node| names.get(&node).cloned())?;
-        issuer.terms.create(&terms)
+    pub(crate) fn new(issuer: &'a Issuer) -> Self {
+        Self(issuer)
     }
 
     /// Reads all terms.

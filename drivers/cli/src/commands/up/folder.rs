@@ -75,7 +75,7 @@ impl Folder {
         self.distributor_key().with_added_extension("removed")
     }
 
-    pub(super) fn data(&self) -> PathBuf {
+    pub(crate) fn data(&self) -> PathBuf {
         self.0.join("data")
     }
 
@@ -99,7 +99,7 @@ impl Folder {
     }
 
     /// The names in [`members`](Self::members). Of several names for one node, the newest counts.
-    pub(super) fn filed_names(&self) -> BTreeMap<NodeId, String> {
+    pub(crate) fn filed_names(&self) -> BTreeMap<NodeId, String> {
         let files = fs::read_dir(self.members()).into_iter().flatten().flatten();
         let mut named = Vec::from_iter(files.filter_map(|file| {
             let name = file.file_name().to_str()?.strip_suffix(".id")?.to_owned();
@@ -186,7 +186,7 @@ pub(super) fn with_terms(
     mut names: BTreeMap<NodeId, String>,
     issuer: &Issuer,
 ) -> BTreeMap<NodeId, String> {
-    let of_terms = Terms::of(issuer).and_then(|terms| terms.names().ok());
+    let of_terms = Terms::new(issuer).names();
     names.extend(of_terms.into_iter().flatten());
     names
 }

@@ -15,7 +15,7 @@ use tidings::{NodeId, WallMs};
 use tracing::Level;
 
 use super::folder::{Folder, with_terms};
-use crate::commands::membership::{Issuer, Terms, member};
+use crate::commands::membership::{Issuer, member};
 use crate::files::keyfile;
 use crate::terminal::format;
 use crate::terminal::stderr::log_event;
@@ -80,14 +80,14 @@ impl<'a> MemberLog<'a> {
         }
     }
 
-    /// Updates the names from the members' terms. It reads the members' files again only if the
-    /// realm has no terms, or if a node lacks a name although it is new or has had one.
+    /// Updates the names from the members' terms. It reads the members' files again only if a
+    /// node lacks a name although it is new or has had one.
     fn update_names(&mut self, mut nodes: impl Iterator<Item = NodeId>) {
         let mut names = with_terms(self.filed.clone(), self.issuer);
         let may_have_name =
             |node| !self.known.contains_key(&node) || self.names.get(node).is_some();
         let is_unnamed = |node| !names.contains_key(&node) && may_have_name(node);
-        if Terms::of(self.issuer).is_none() || nodes.any(is_unnamed) {
+        if nodes.any(is_unnamed) {
             self.filed = self.folder.filed_names();
             names = with_terms(self.filed.clone(), self.issuer);
         }

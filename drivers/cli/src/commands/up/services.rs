@@ -71,7 +71,7 @@ impl Services<'_> {
             self.distributor,
             &node,
             None,
-            Some(&folder.data()),
+            &folder.data(),
             Some(&realm.issuer),
         )?;
         if let Some((facts, keys)) = self.ages.sealed.zip(distributor.keeps_keys_for())

@@ -6,7 +6,6 @@
 //! station has started. If a key or `station.toml` is missing after its step, `up` refuses the
 //! folder, because a new one would lock members out or lose their permissions.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::iter::once;
 use std::path::Path;
@@ -19,7 +18,7 @@ use tidings_tokio::RemovedFile;
 use super::folder::{Folder, Realm, unwritable, write};
 use super::{UpArgs, station_file};
 use crate::commands::distributor::derive_keys;
-use crate::commands::membership::{self, Issuer, Terms};
+use crate::commands::membership::{self, Issuer};
 use crate::files::keyfile;
 use crate::files::tomlfile::quoted;
 use crate::settings::keep::KeepKeys;
@@ -66,9 +65,6 @@ pub(super) fn prepare(folder: &Folder, args: &UpArgs) -> Result<(Realm, StateFil
         station_file::create(&settings, &realm, args)?;
     } else if operator.stations.is_empty() && prepared::is_read_only(&settings) {
         station_file::create(&prepared::defaults_file(&settings), &realm, args)?;
-    }
-    if args.terms {
-        Terms::enable(&realm.issuer, &folder.names(&realm.issuer))?;
     }
     if args.derive_keys {
         derive_keys(&folder.distributor_key())?;
@@ -148,7 +144,6 @@ fn create_keys(
         issuer: issuer(&folder.realm_key(), None)?,
         org_issuer: issuer(&folder.org_key(), org)?,
     };
-    Terms::enable(&realm.issuer, &BTreeMap::new())?;
     create_key(&folder.station_key())?;
     create_key(&folder.distributor_key())?;
     // A derived key cannot be erased, so a folder with a time limit on keys gets random ones.

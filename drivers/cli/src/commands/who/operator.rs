@@ -64,14 +64,6 @@ impl Operator {
         Some(keyfile::load(self.folder.distributor_key()).ok()?.node_id())
     }
 
-    /// The names that the stations cannot know, because the folder issues no terms.
-    pub(super) fn local_names(&self) -> BTreeMap<NodeId, String> {
-        match Terms::of(&self.issuer) {
-            Some(_) => BTreeMap::new(),
-            None => self.folder.names(&self.issuer),
-        }
-    }
-
     /// The folder's active and lapsed members that the stations have not `listed`.
     pub(super) fn unlisted(&self, listed: &[Member]) -> Result<Vec<Row>, Failure> {
         let listed = BTreeSet::from_iter(listed.iter().map(|member| member.id));
@@ -84,9 +76,9 @@ impl Operator {
             };
             Some((member(&issued.record)?, reason))
         }));
-        let mut names = match Terms::of(&self.issuer).filter(|_| !reasons.is_empty()) {
-            Some(terms) => terms.names_of(|node| reasons.contains_key(&node))?,
-            None => BTreeMap::new(),
+        let mut names = match reasons.is_empty() {
+            true => BTreeMap::new(),
+            false => Terms::new(&self.issuer).names_of(|node| reasons.contains_key(&node))?,
         };
         let row = |(id, reason)| Row::unlisted(id, names.remove(&id), reason);
         Ok(reasons.into_iter().map(row).collect())

@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::{publish, realm, up};
 use crate::common::raw_publisher::wall;
 use crate::common::{TIMEOUT, numbers, wait_until};
+use crate::daily_use::membership::Realm;
 use crate::daily_use::mesh::{silent_peer, station};
 use crate::daily_use::site::{Process, Site};
 
@@ -229,27 +230,59 @@ fn a_mesh_serves_terms_and_returns_them_to_a_restored_folder() {
 
 #[test]
 #[ignore = "slow"]
-fn a_folder_without_terms_changes_only_when_it_opts_in() {
-    let site = Site::new();
-    up(&site, "").stops("-TERM", 0);
-    fs::remove_file(site.folder.join("team/realm.key.terms")).unwrap();
-    let service = up(&site, "").logged("start again with --terms");
-    assert!(invite(&site, "desk").out().contains("--from members"));
-    for name in ["alice", "gone"] {
-        invite(&site, name);
-        publish(&site, name, "-m hi").exits(0);
-    }
-    let refused = site.start("invite team --revoke gone --stolen").exits(2);
-    refused.logged("nothing was revoked");
-    assert_eq!(invited(&site), ["- hi", "- hi"]);
-    invite(&site, "--revoke gone");
-    assert!(!site.folder.join("team/realm.key.terms").exists());
+fn a_realm_from_realm_create_keeps_the_facts_of_a_revoked_member() {
+    revokes_and_replays(|_| {});
+}
 
+#[test]
+#[ignore = "slow"]
+fn an_older_key_gets_terms_before_its_next_revocation() {
+    revokes_and_replays(|site| fs::remove_file(site.folder.join("realm.key.terms")).unwrap());
+}
+
+fn revokes_and_replays(before_revocation: fn(&Site)) {
+    let realm = Realm::new();
+    let (site, trust) = (&realm.site, &realm.trust);
+    let flags = format!("{trust} --data data --admit members --keep demo=1d");
+    let (_station, at) = station(site, &flags);
+    let start = |line: &str| site.start(&format!("{line} --station {at}"));
+    let [alice, bob] = ["alice.key", "bob.key"].map(|key| site.keygen(key));
+    start(&format!("realm admit realm.key {alice} {bob}")).exits(0);
+    let publisher = start("pub demo/chat --key bob.key");
+    publisher.feed(numbers(0, 10)).exits(0);
+    before_revocation(site);
+    start(&format!("realm revoke realm.key {bob}")).exits(0);
+    let replay = "sub demo/chat --key alice.key --from invited --since start --until-now";
+    let replay = start(&format!("{replay} {trust}")).exits(0);
+    assert_eq!(replay.out(), numbers(0, 10));
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_older_folder_gets_terms_with_its_names_from_any_command_but_a_check() {
+    let (site, service) = realm(&["alice"]);
     service.stops("-TERM", 0);
-    let _up = up(&site, "--terms");
+    let file = site.folder.join("team/realm.key.terms");
+    fs::remove_file(&file).unwrap();
+    site.start("data check team").exits(0);
+    assert!(!file.exists());
+    let id = site.start("realm id team/realm.key").exits(0);
+    id.logged("created team/realm.key.terms");
     assert_eq!(term(&site, "alice").unwrap()["spans"][0][0], 0);
-    invite(&site, "--revoke alice");
-    assert_eq!(invited(&site), ["alice hi", "withdrawn"]);
+}
+
+#[test]
+fn a_key_whose_terms_cannot_be_created_still_revokes() {
+    let (realm, node) = (Realm::new(), "ab".repeat(32));
+    realm.run(0, &format!("realm admit realm.key {node} --offline"));
+    fs::remove_file(realm.site.folder.join("realm.key.terms")).unwrap();
+    // A broken link in the place of the lock makes every write fail.
+    std::os::unix::fs::symlink("no/folder", realm.site.folder.join("realm.key.terms.lock"))
+        .unwrap();
+    let revocation = realm.run(2, &format!("realm revoke realm.key {node} --offline"));
+    let signed = revocation.logged("their terms are not saved").out();
+    realm.site.write("signed", signed);
+    assert!(realm.run(0, "record show signed").out().contains("revoked"));
 }
 
 #[test]

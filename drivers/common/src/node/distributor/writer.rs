@@ -7,15 +7,42 @@
 //! it is logged and not confirmed, so `poll` offers a snapshot again.
 
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use tidings::Client;
 use tidings::distributor::{DistributorConfig, KeySnapshot};
 
 use super::{Distributor, DistributorError};
 use crate::files::KeyStore;
-use crate::{ClientRef, RemovedFile};
+use crate::{ClientRef, RemovedFile, StateFile};
+
+/// How long a start waits for a distributor that has just stopped, and may still be writing.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Distributor {
+    /// Opens the store of `Node::start_distributor`. This serves our own drivers, and is not part
+    /// of the supported interface.
+    #[doc(hidden)]
+    pub fn default_store(
+        client: &ClientRef,
+        config: &DistributorConfig,
+        file: &RemovedFile,
+    ) -> Result<KeyStore, DistributorError> {
+        // A mistyped path must not get a folder.
+        file.read()?;
+        let folder = file.data_folder(client.with(|client, _| client.id()));
+        let path = KeyStore::path_in(&folder);
+        drop(StateFile::new(&path).and_then(|state| state.lock(RESTART_TIMEOUT)));
+        let store = KeyStore::open(folder).map_err(DistributorError::Store)?;
+        if !config.has_keep_keys() && !path.exists() {
+            tracing::warn!(
+                target: "tidings",
+                "sealed history becomes unreadable after 70 minutes. set the distributor's keep_keys to the time for which the stations keep facts"
+            );
+        }
+        Ok(store)
+    }
+
     /// Starts a distributor for a driver, which must then run the writer.
     #[doc(hidden)]
     pub fn start_with_store(
@@ -36,7 +63,14 @@ impl Distributor {
             other => other,
         })?;
         let store = Arc::downgrade(distributor.store.insert(Arc::new(store)));
-        Ok((distributor, KeyWriter { client, store }))
+        let writer = KeyWriter { client, store };
+        // Even a run that ends at once must leave its `keep_keys` for the next.
+        if stored.is_none()
+            && let Some(first) = writer.client.with(|client, _| client.unstored_keys())
+        {
+            writer.write(&first);
+        }
+        Ok((distributor, writer))
     }
 }
 
@@ -48,6 +82,9 @@ pub struct KeyWriter {
 }
 
 impl KeyWriter {
+    /// The pause after a write that has failed.
+    pub const RETRY: Duration = Duration::from_secs(1);
+
     /// Returns the next snapshot to write, or `Some(None)` once the distributor has stopped.
     pub fn poll(&self, client: &Client) -> Option<Option<KeySnapshot>> {
         match self.store.strong_count() {
