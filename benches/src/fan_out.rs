@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use tidings::wire::{MAX_HEAD, Route, publish_head};
 use tidings::{
-    Action, ClientConfig, Intake, LinkId, Ready, Sources, Station, StationConfig, Subscribe,
+    Action, ClientConfig, Intake, LinkId, OnFull, Ready, Sources, Station, StationConfig, Subscribe,
 };
 
 use crate::fixtures::{Facts, Key, TOPIC, after, realm};
@@ -41,7 +41,10 @@ impl FanOut {
         let publisher = Node::connect(ClientConfig::new(key(2)), &mut station);
         for number in 1000..1000 + subscribers as u64 {
             let mut node = Node::connect(ClientConfig::new(key(number)), &mut station);
-            node.subscribe(&mut station, Subscribe::new(realm(), TOPIC, Sources::Open));
+            node.subscribe(
+                &mut station,
+                Subscribe::new(realm(), TOPIC, Sources::Open).on_full(OnFull::Lag),
+            );
         }
         Self {
             station,

@@ -2,8 +2,8 @@
 
 use tidings::pump::{LinkIo, Machine};
 use tidings::{
-    Binding, Client, ClientConfig, Entropy, Intake, LinkEvent, Now, Seed, Station, StationConfig,
-    StationRef, Subscribe, SubscriptionId, Turn,
+    Binding, Client, ClientConfig, Duration, Entropy, Intake, LinkEvent, Now, Seed, Station,
+    StationConfig, StationRef, Subscribe, SubscriptionId, Turn,
 };
 
 use crate::fixtures::after;
@@ -28,9 +28,13 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a client and completes its handshake.
+    /// Starts a client and completes its handshake. The client does not resend, and its order
+    /// timeout is short, because a benchmark advances the clock by little.
     pub fn connect(config: ClientConfig, station: &mut Station) -> Self {
         let config = config.allow_local(true).station(Some(station.id()));
+        let config = config
+            .resend_for(Duration::ZERO)
+            .order_timeout(Duration::from_millis(250));
         let config = config.build().expect("valid settings");
         let now = after(0);
         let mut client = Client::new(config, Seed::new([2; 32]), Entropy::from_os([2; 32]), now);

@@ -6,8 +6,8 @@ use tidings::wire::cbor::Writer;
 use tidings::wire::{Event, Frame, Via, event_head};
 use tidings::{
     Action, Answer, Batches, Client, ClientConfig, ClientLimits, Group, GroupId, Intake, Item,
-    KeyPeriods, LinkId, Now, Question, Sources, StationConfig, Subscribe, SubscriptionId, Turn,
-    Verification,
+    KeyPeriods, LinkId, Now, OnFull, Question, Sources, StationConfig, Subscribe, SubscriptionId,
+    Turn, Verification,
 };
 
 use crate::fixtures::{Facts, after, after_millis, key, period, realm, view};
@@ -101,7 +101,7 @@ impl Reader {
             .batches(setup.batches)
             .limits(setup.limits);
         let mut node = Node::connect(config, &mut station);
-        let mut request = Subscribe::new(realm(), FILTER, setup.sources);
+        let mut request = Subscribe::new(realm(), FILTER, setup.sources).on_full(OnFull::Lag);
         if setup.commits {
             request = request.reading().committing();
         }

@@ -10,9 +10,9 @@ use tidings::pump::{LinkIo, Machine};
 use tidings::sim::{START, entropy, fake_signer};
 use tidings::wire::{Body, Draft, Via, event_head};
 use tidings::{
-    Action, Answer, Binding, Client, ClientConfig, Instant, Intake, Item, LinkEvent, Mode, NodeId,
-    Now, RealmId, Seed, Sources, Station, StationConfig, StationRef, Subscribe, SubscriptionId,
-    Verification,
+    Action, Answer, Binding, Client, ClientConfig, Duration, Instant, Intake, Item, LinkEvent,
+    Mode, NodeId, Now, OnFull, RealmId, Seed, Sources, Station, StationConfig, StationRef,
+    Subscribe, SubscriptionId, Verification,
 };
 
 const TOPIC: &str = "weather/acme/app/days/measured_v1";
@@ -81,6 +81,7 @@ impl MeasuredClient {
         let config = ClientConfig::new(fake_signer(101))
             .allow_local(true)
             .verification(verification)
+            .order_timeout(Duration::from_millis(250))
             .station(Some(station.id()));
         let config = config.build().expect("a valid configuration");
         let mut client = Client::new(config, Seed::new([2; 32]), entropy(2), now);
@@ -95,7 +96,7 @@ impl MeasuredClient {
         let mut there = LinkIo::new(there.expect("room"));
         let subscribe = |mode: &Mode| {
             let request = Subscribe::new(realm(), TOPIC, sources.clone());
-            let made = client.subscribe(now, request.mode(*mode));
+            let made = client.subscribe(now, request.mode(*mode).on_full(OnFull::Lag));
             made.expect("room")
         };
         let subscriptions = modes.iter().map(subscribe).collect();

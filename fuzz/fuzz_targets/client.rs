@@ -99,6 +99,8 @@ fn client(setup: Options, promise: &mut Promise, now: Now) -> Client {
     let mut config = ClientConfig::new(fake_signer(5))
         .allow_local(true)
         .batches(Batches::Accept)
+        .resend_for(Duration::ZERO)
+        .order_timeout(Duration::from_millis(250))
         .station(None)
         .station(None)
         .station(None);

@@ -62,7 +62,7 @@ impl System {
     pub(crate) fn on_full(self) -> OnFull {
         match self {
             Self::Mio => OnFull::Pause,
-            _ => OnFull::default(),
+            _ => OnFull::Lag,
         }
     }
 

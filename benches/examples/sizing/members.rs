@@ -7,7 +7,7 @@ use tidings::record::{RecordDraft, Statement, key_id};
 use tidings::sim::fake_signer;
 use tidings::wire::{Route, publish_head};
 use tidings::{
-    ClientConfig, Duration, Intake, Item, Now, Sources, Station, StationConfig, Subscribe,
+    ClientConfig, Duration, Intake, Item, Now, OnFull, Sources, Station, StationConfig, Subscribe,
     SubscriptionId,
 };
 use tidings_benches::fixtures::{Facts, Key, START, after, realm};
@@ -82,7 +82,7 @@ impl Realm {
         let mut station = station(config);
         let config = ClientConfig::new(subscriber).trust(realm(), key_id(&realm_key));
         let mut subscriber = Node::connect(config, &mut station);
-        let request = Subscribe::new(realm(), FILTER, Sources::Members);
+        let request = Subscribe::new(realm(), FILTER, Sources::Members).on_full(OnFull::Lag);
         let subscription = subscriber.subscribe(&mut station, request);
         let gateway = Node::connect(ClientConfig::new(gateway), &mut station).there;
         Self {

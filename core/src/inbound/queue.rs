@@ -77,13 +77,13 @@ pub enum OnFull {
     /// Keep the queued items, count all later ones in one [`Lagged`], and end after that notice.
     Disconnect,
     /// Evict the oldest items and count them in one leading [`Lagged`].
-    #[default]
     Lag,
     /// Report [`is_full`](ReaderQueue::is_full), so that the node withholds credit. A link whose
     /// station lacks credit pauses instead.
     ///
     /// Items caused by timeouts, closed links and answers go to a reserve. If the reserve is full
     /// too, the queue evicts as with `Lag`.
+    #[default]
     Pause,
 }
 

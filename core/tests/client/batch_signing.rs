@@ -13,7 +13,7 @@ use tidings::{
     Publish, RealmId, StationRef, Ticket,
 };
 
-use crate::common::{self, Far, TOPIC, at, counter, move_to, realm, signer};
+use crate::common::{self, Far, TOPIC, at, base_config, counter, move_to, realm, signer};
 
 const MAX_FRAME: u32 = 32 * 1024;
 
@@ -38,7 +38,7 @@ fn forms(sent: &[Sent]) -> Vec<(u64, u8)> {
 }
 
 fn signing() -> ClientConfig {
-    ClientConfig::new(signer(1)).batches(Batches::Sign)
+    base_config(signer(1)).batches(Batches::Sign)
 }
 
 fn sized(bytes: usize) -> Publish {
@@ -169,7 +169,7 @@ fn a_batch_has_one_realm() {
 #[test]
 fn batches_need_the_setting_and_the_capability() {
     for (config, stations) in [
-        (ClientConfig::new(signer(1)), &[BATCH][..]),
+        (base_config(signer(1)), &[BATCH][..]),
         (signing().batches(Batches::Accept), &[BATCH]),
         (signing(), &[0, BATCH]),
     ] {
@@ -287,7 +287,7 @@ impl Signer for Unreliable {
 #[test]
 fn a_failed_batch_signature_settles_its_tickets_and_blocks_nothing() {
     let fails = Arc::new(AtomicBool::new(false));
-    let config = ClientConfig::new(Unreliable(Arc::clone(&fails)));
+    let config = base_config(Unreliable(Arc::clone(&fails)));
     let mut node = Publisher::new(config.batches(Batches::Sign), &[BATCH]);
     fails.store(true, Ordering::Relaxed);
     node.publish(2);

@@ -4,14 +4,12 @@ use std::ops::RangeInclusive;
 
 use tidings::code::ObjectFault;
 use tidings::wire::{BatchTree, Event, Frame, Object, Via, capability};
-use tidings::{
-    Answer, Batches, ClientConfig, ClientLimits, Intake, PublicationHash, StationRef, Verification,
-};
+use tidings::{Answer, Batches, ClientLimits, Intake, PublicationHash, StationRef, Verification};
 
-use crate::common::{self, Fact, Far, Node, asked, at, open, signer};
+use crate::common::{self, Fact, Far, Node, asked, at, base_config, open, signer};
 
 fn reader(batches: Batches, verification: Verification) -> Node {
-    let config = ClientConfig::new(signer(1)).batches(batches);
+    let config = base_config(signer(1)).batches(batches);
     let mut client = common::client(config.verification(verification).station(None));
     let far = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |settings| {
         settings.capabilities = capability::BATCH;
@@ -278,7 +276,7 @@ fn a_number_that_is_reused_after_a_fast_stream_is_a_conflict() {
 fn eviction_searches_past_the_entries_of_another_publisher() {
     let mut limits = ClientLimits::default();
     limits.dedup_entries = 16_384;
-    let mut node = Node::with(ClientConfig::new(signer(1)).limits(limits), 1, open());
+    let mut node = Node::with(base_config(signer(1)).limits(limits), 1, open());
     for key in [7, 8] {
         node.publisher = Box::new(signer(key));
         for seq in 1..=4200 {

@@ -2,12 +2,12 @@
 
 use tidings::code::ObjectFault;
 use tidings::sim::START;
-use tidings::{
-    ClientConfig, ClientLimits, Intake, Sources, StationConfig, StationLimits, Subscribe,
-};
+use tidings::{ClientLimits, Intake, Sources, StationConfig, StationLimits};
 
 use super::{publish, subscribe};
-use crate::common::{EPOCH, Fact, Far, Node, at, open, realm, signer, station};
+use crate::common::{
+    EPOCH, Fact, Far, Node, at, base_config, lagging, open, realm, signer, station,
+};
 
 /// The expected output when the capacity is exceeded by `more`: the loss, then the rest.
 fn read(capacity: usize, more: usize, lost: &str, word: &str) -> Vec<String> {
@@ -176,8 +176,8 @@ fn over_half_full_no_publisher_holds_more_than_a_quarter_of_a_clients_memory() {
     let mut limits = ClientLimits::default();
     limits.order_max_buffer = 8;
     limits.dedup_entries = 16;
-    let config = ClientConfig::new(signer(1)).limits(limits);
-    let all = Subscribe::new(realm(), "weather/acme/app/**", Sources::Open);
+    let config = base_config(signer(1)).limits(limits);
+    let all = lagging(realm(), "weather/acme/app/**", Sources::Open);
     let mut node = Node::with(config, 1, all);
     let mut heard = |publisher: u64, topics: core::ops::Range<u64>| -> usize {
         for n in topics {
@@ -210,7 +210,7 @@ fn an_anycast_whose_number_is_long_decided_is_delivered_once_when_memory_is_scar
         let mut limits = ClientLimits::default();
         limits.order_max_buffer = 4;
         limits.dedup_entries = 8;
-        let config = ClientConfig::new(signer(1)).limits(limits);
+        let config = base_config(signer(1)).limits(limits);
         let mut node = Node::with(config, 2, open());
         let one = Fact {
             one: true,

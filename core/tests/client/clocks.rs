@@ -2,11 +2,11 @@
 
 use tidings::code::{CloseReason, ObjectFault};
 use tidings::pump::Machine;
-use tidings::{ClientConfig, Instant, Now, Publish, StationConfig, StationRef, Turn, WallMs};
+use tidings::{Instant, Now, Publish, StationConfig, StationRef, Turn, WallMs};
 
 use super::{publish, subscribe};
 use crate::common::{
-    Fact, Far, Node, TOPIC, at, client, closed, move_to, open, realm, signer, station,
+    Fact, Far, Node, TOPIC, at, base_config, client, closed, move_to, open, realm, signer, station,
 };
 
 const SKEW: u64 = 300_000;
@@ -208,7 +208,7 @@ fn a_station_acts_at_exactly_the_deadline_it_reports() {
 #[test]
 fn timers_finish_at_the_last_instant() {
     let end = Now::new(Instant::from_micros(u64::MAX), WallMs::new(u64::MAX));
-    let mut client = client(ClientConfig::new(signer(1)).station(None));
+    let mut client = client(base_config(signer(1)).station(None));
     assert!((0..10).any(|_| client.handle_timeout(end) == Turn::Done));
 }
 
@@ -217,7 +217,7 @@ fn timers_finish_at_the_last_instant() {
 fn deadlines_near_the_end_of_time_saturate() {
     for left in [1, 1_000_000, 60_000_000] {
         let end = Now::new(Instant::from_micros(u64::MAX - left), WallMs::new(u64::MAX));
-        let mut client = client(ClientConfig::new(signer(1)).station(None));
+        let mut client = client(base_config(signer(1)).station(None));
         let mut far = Far::answer(&mut client, end, signer(100), StationRef(0));
         let stream = client.subscribe(end, open()).expect("accepted here");
         assert_eq!(far.types(&mut client, end), ["subscribe 1"]);

@@ -1,12 +1,15 @@
 //! The credit that a client grants, as its station sees it.
 
-use tidings::wire::{CreditLimits, Frame, capability};
+use tidings::wire::{CreditLimits, Frame, Skipped, capability};
 use tidings::{
-    Answer, Client, ClientConfig, ClientLimits, Intake, OnFull, StationRef, Subscribe,
+    Answer, Client, ClientConfig, ClientLimits, Intake, OnFull, Sources, StationRef, Subscribe,
     SubscriptionId, Verification,
 };
 
-use crate::common::{self, Fact, Far, asked, at, items, move_to, open, signer, words};
+use crate::common::{
+    self, Fact, Far, TOPIC, asked, at, base_config, items, move_to, open, realm, signer, words,
+};
+use tidings::code::SkipReason;
 
 /// A client, and a station that keeps to the credit of each subscription.
 struct Paced {
@@ -101,7 +104,7 @@ impl Paced {
 }
 
 fn config() -> ClientConfig {
-    ClientConfig::new(signer(1))
+    base_config(signer(1))
 }
 
 fn pausing(capacity: usize) -> Subscribe {
@@ -154,14 +157,52 @@ fn idle_readers_share_three_quarters_of_the_held_bytes() {
 }
 
 #[test]
-fn a_reader_that_holds_back_loses_nothing_when_a_long_gap_closes() {
+fn a_pausing_reader_loses_nothing_when_a_long_gap_closes() {
     let mut paced = Paced::new(config());
-    let reader = paced.subscribe(open().holding_back().queue_capacity(8));
+    let reader = paced.subscribe(pausing(8));
     assert_eq!(paced.send(1, [1]), 1);
     // Facts behind a missing number return their credit. These exceed the queue and its reserve.
     assert_eq!(paced.send(1, 3..=500), 498);
     assert_eq!(paced.send(1, [2]), 1);
     paced.assert_reads(reader, 500);
+}
+
+/// Fills a queue with facts, and then sends gaps, which need no credit. Returns whether the client
+/// has paused the link, and what the reader finds.
+fn flooded_with_notices(request: Subscribe) -> (bool, Vec<String>) {
+    let mut paced = Paced::new(config());
+    let reader = paced.subscribe(request.queue_capacity(4));
+    assert_eq!(paced.send(1, 1..100), 4);
+    let gap = Frame::Skipped(Skipped {
+        id: 1,
+        to: 0,
+        from: 0,
+        peer: None,
+        count: 1,
+        reason: SkipReason::Overrun,
+    });
+    let is_paused = (0..300).any(|_| {
+        paced.wait(10);
+        let intake = paced
+            .station
+            .frame(&mut paced.client, at(paced.millis), &gap);
+        intake.unwrap() == Intake::Paused
+    });
+    (is_paused, words(&items(&mut paced.client, reader)))
+}
+
+#[test]
+fn notices_for_an_unread_subscription_end_in_a_lag_and_never_pause_the_link() {
+    let (is_paused, words) = flooded_with_notices(Subscribe::new(realm(), TOPIC, Sources::Open));
+    assert!(!is_paused);
+    assert!(words[0].starts_with("lagged"), "{words:?}");
+}
+
+#[test]
+fn notices_pause_the_link_before_they_displace_a_fact_of_read() {
+    let (is_paused, words) = flooded_with_notices(open().reading());
+    assert!(is_paused);
+    assert_eq!(words[..5], ["caught_up", "1", "2", "3", "4"]);
 }
 
 /// A full queue, and a gap before fact 3 that has been open for 390 ms without any input.

@@ -1,13 +1,10 @@
 //! End-to-end delivery through clients and stations, with a simulated clock.
 
 use tidings::sim::{Net, fake_signer};
-use tidings::{
-    ClientConfig, Delivery, Item, Mode, Notice, OnFull, Outcome, Publish, Sources, StationConfig,
-    Subscribe,
-};
+use tidings::{Delivery, Item, Mode, Notice, OnFull, Outcome, Publish, Sources, StationConfig};
 
 use crate::common::pubsub::PubSub;
-use crate::common::{TOPIC, ms, open, realm, secs};
+use crate::common::{TOPIC, base_config, lagging, ms, open, realm, secs};
 
 fn two_stations() -> PubSub {
     PubSub::new(1, 2, |_| {})
@@ -235,17 +232,9 @@ fn unsubscribed_streams_end_and_nothing_follows() {
 fn only_named_publishers_are_admitted() {
     let mut pubsub = two_stations();
     let stranger = tidings::NodeId::new([9; 32]);
-    let refused = pubsub.subscribe(Subscribe::new(
-        realm(),
-        TOPIC,
-        Sources::Nodes(vec![stranger]),
-    ));
+    let refused = pubsub.subscribe(lagging(realm(), TOPIC, Sources::Nodes(vec![stranger])));
     let publisher = pubsub.net.at(pubsub.publisher).id();
-    let admitted = pubsub.subscribe(Subscribe::new(
-        realm(),
-        TOPIC,
-        Sources::Nodes(vec![publisher]),
-    ));
+    let admitted = pubsub.subscribe(lagging(realm(), TOPIC, Sources::Nodes(vec![publisher])));
     pubsub.publish(1);
     pubsub.net.run_for(secs(1));
     assert!(pubsub.items(refused).is_empty());
@@ -255,7 +244,7 @@ fn only_named_publishers_are_admitted() {
 #[test]
 fn a_filter_and_a_topic_on_one_node_each_get_every_fact_once() {
     let mut pubsub = two_stations();
-    let filter = pubsub.subscribe(Subscribe::new(realm(), "weather/*/app/**", Sources::Open));
+    let filter = pubsub.subscribe(lagging(realm(), "weather/*/app/**", Sources::Open));
     let exact = pubsub.subscribe(open());
     for number in 1..=20 {
         pubsub.publish(number);
@@ -348,10 +337,10 @@ fn an_anycast_goes_to_one_subscriber_and_enters_no_ring() {
 fn the_fullest_stream_pays_for_the_shared_bytes() {
     let mut net = Net::new(3);
     let station = net.station(StationConfig::new(fake_signer(100)));
-    let publisher = net.client(ClientConfig::new(fake_signer(1)), &[station]);
+    let publisher = net.client(base_config(fake_signer(1)), &[station]);
     let mut limits = tidings::ClientLimits::default();
     limits.held_bytes = 64 * 1024;
-    let config = ClientConfig::new(fake_signer(2))
+    let config = base_config(fake_signer(2))
         .max_frame(16 * 1024)
         .limits(limits);
     let reader = net.client(config, &[station]);
@@ -388,7 +377,7 @@ fn system_topics_are_refused_to_applications() {
     let mut pubsub = two_stations();
     let now = pubsub.net.now();
     for filter in ["_call/x", "_sys/**"] {
-        let request = Subscribe::new(realm(), filter, Sources::Open);
+        let request = lagging(realm(), filter, Sources::Open);
         let refused = pubsub
             .net
             .at(pubsub.reader)

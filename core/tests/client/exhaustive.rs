@@ -9,11 +9,12 @@ use tidings::code::CloseReason;
 use tidings::internal::checker::{self, Checker, Fault, Run, Seen, World};
 use tidings::wire::{self, Frame, Phase, Position, ResumeOutcome};
 use tidings::{
-    Client, ClientConfig, Intake, LinkEvent, Now, RunId, SequenceId, StationRef, Subscribe,
-    SubscriptionId,
+    Client, Intake, LinkEvent, Now, RunId, SequenceId, StationRef, Subscribe, SubscriptionId,
 };
 
-use crate::common::{self, EPOCH, Fact, Far, at, id_of, items, move_to, open, realm, signer};
+use crate::common::{
+    self, EPOCH, Fact, Far, at, base_config, id_of, items, move_to, open, realm, signer,
+};
 
 const DEFAULT_STEPS: usize = 3;
 const MINUTE_MS: u64 = 60_000;
@@ -290,7 +291,7 @@ impl<'a> Scene<'a> {
 
 fn start(checker: &mut Checker, now: Now, request: Subscribe) -> (Client, Run, SubscriptionId) {
     let run = checker.start_run(id_of(&signer(1)));
-    let config = ClientConfig::new(signer(1)).station(None).station(None);
+    let config = base_config(signer(1)).station(None).station(None);
     let mut client = common::client(checker::keep_journal(config, run));
     let reader = client.subscribe(now, request).expect("a valid request");
     (client, run, reader)

@@ -9,10 +9,10 @@ use tidings::wire::{LanePosition, Positions};
 use tidings::{ClientLimits, NodeId, Sources, Start, Subscribe};
 
 use self::site::{Site, topic};
-use crate::common::{Fact, ms, realm, secs};
+use crate::common::{Fact, lagging, ms, realm, secs};
 
 fn invited() -> Subscribe {
-    Subscribe::new(realm(), "weather/**", Sources::Invited)
+    lagging(realm(), "weather/**", Sources::Invited)
         .reading()
         .committing()
 }

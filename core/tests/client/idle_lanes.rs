@@ -1,13 +1,13 @@
 //! What a client remembers of a lane that has become idle.
 
-use tidings::{ClientConfig, ClientLimits, Sources, Subscribe};
+use tidings::{ClientLimits, Sources, Subscribe};
 
-use crate::common::{Fact, Node, TOPIC, at, open, realm, signer};
+use crate::common::{Fact, Node, TOPIC, at, base_config, lagging, open, realm, signer};
 
 const OTHER: &str = "weather/acme/app/nights/measured_v1";
 
 fn all() -> Subscribe {
-    Subscribe::new(realm(), "weather/**", Sources::Open)
+    lagging(realm(), "weather/**", Sources::Open)
 }
 
 fn records(node: &Node) -> usize {
@@ -19,7 +19,7 @@ fn records(node: &Node) -> usize {
 fn silent(resting_lanes: usize) -> Node {
     let mut limits = ClientLimits::default();
     limits.resting_lanes = resting_lanes;
-    let config = ClientConfig::new(signer(1)).limits(limits);
+    let config = base_config(signer(1)).limits(limits);
     let mut node = Node::with(config, 1, all());
     for topic in [TOPIC, OTHER] {
         let first = Fact {

@@ -3,12 +3,13 @@
 use tidings::code::{CloseReason, SubscribeRefusal};
 use tidings::wire::{self, Frame};
 use tidings::{
-    Action, Answer, Client, ClientConfig, ClientLimits, Intake, Item, LinkEvent, Notice, Now,
-    OnFull, Publish, Sources, StationRef, Subscribe, Verification,
+    Action, Answer, Client, ClientLimits, Intake, Item, LinkEvent, Notice, Now, OnFull, Publish,
+    Sources, StationRef, Verification,
 };
 
 use crate::common::{
-    self, Fact, Far, Node, TOPIC, asked, at, items, move_to, open, realm, signer, words,
+    self, Fact, Far, Node, TOPIC, asked, at, base_config, items, lagging, move_to, open, realm,
+    signer, words,
 };
 
 fn progress(node: &mut Node, now: Now, link: usize, behind_ms: u64) {
@@ -177,7 +178,7 @@ fn after_the_wall_stepped_back_progress_counts_by_the_new_wall() {
 fn narrow() -> Node {
     let mut limits = ClientLimits::default();
     limits.order_max_buffer = 1;
-    let config = ClientConfig::new(signer(1))
+    let config = base_config(signer(1))
         .verification(Verification::Asked)
         .limits(limits);
     let request = open().on_full(OnFull::Pause).queue_capacity(1);
@@ -283,7 +284,7 @@ fn pending_signature_checks_evict_from_a_slow_reader() {
 fn slow_reader_pays(held_bytes: usize) {
     let mut limits = ClientLimits::default();
     limits.held_bytes = held_bytes;
-    let config = ClientConfig::new(signer(1))
+    let config = base_config(signer(1))
         .max_frame(1024)
         .verification(Verification::Asked)
         .limits(limits);
@@ -309,7 +310,7 @@ fn slow_reader_pays(held_bytes: usize) {
 
 #[test]
 fn a_publication_is_not_handed_to_a_link_that_could_not_read_it() {
-    let config = ClientConfig::new(signer(1)).replication_factor(1);
+    let config = base_config(signer(1)).replication_factor(1);
     let mut node = Node::with(config, 1, open());
     let request = Publish::new(realm(), TOPIC, &"x".repeat(5000)).expect("text");
     node.client.publish(at(1), request).expect("room");
@@ -351,7 +352,7 @@ fn nothing_is_due_after_close() {
 fn an_anycast_goes_to_one_subscription_of_a_node_in_turn() {
     let mut node = Node::new(1, open());
     let twin = node.client.subscribe(at(0), open()).expect("accepted");
-    let filter = Subscribe::new(realm(), "weather/**", Sources::Open);
+    let filter = lagging(realm(), "weather/**", Sources::Open);
     let other = node.client.subscribe(at(0), filter).expect("accepted");
     let far = &mut node.links[0];
     assert_eq!(far.types(&mut node.client, at(0)), ["subscribe 2"]);
@@ -379,8 +380,8 @@ fn an_anycast_goes_to_one_subscription_of_a_node_in_turn() {
 fn one_publisher_keeps_at_most_a_quarter_of_the_bytes_waiting_on_all_its_topics_together() {
     let mut limits = ClientLimits::default();
     limits.held_bytes = 4096;
-    let config = ClientConfig::new(signer(1)).max_frame(1024).limits(limits);
-    let everything = Subscribe::new(realm(), "weather/**", Sources::Open);
+    let config = base_config(signer(1)).max_frame(1024).limits(limits);
+    let everything = lagging(realm(), "weather/**", Sources::Open);
     let mut node = Node::with(config, 1, everything);
     for topic in 0..8 {
         // Number 1 is missing on each, so number 2 waits.
@@ -466,7 +467,7 @@ fn a_lag_of_undated_notices_gets_the_time_of_reading() {
 fn an_overflow_of_signature_checks_is_reported() {
     let mut limits = ClientLimits::default();
     limits.pending_verifications = 1;
-    let config = ClientConfig::new(signer(1))
+    let config = base_config(signer(1))
         .verification(Verification::Asked)
         .limits(limits);
     let mut node = Node::with(config, 1, open());

@@ -11,6 +11,7 @@ mod clocks;
 mod common;
 mod continuity;
 mod credit;
+mod defaults;
 mod delivery;
 mod endings;
 mod error_messages;

@@ -1,9 +1,9 @@
 //! Order, gaps, restarts, numbers.
 
 use tidings::code::ObjectFault;
-use tidings::{ClientConfig, ClientLimits, Instant, Mode};
+use tidings::{ClientLimits, Instant, Mode};
 
-use crate::common::{EPOCH, Fact, Node, at, id_of, open, signer};
+use crate::common::{EPOCH, Fact, Node, at, base_config, id_of, open, signer};
 
 /// One publisher came out scrambled, because the first copy to arrive on any link decided the
 /// order.
@@ -96,7 +96,7 @@ fn a_restart_is_detected_at_once_in_every_mode() {
 fn after_restarts_without_an_epoch(recent_facts: usize) -> Node {
     let mut limits = ClientLimits::default();
     limits.recent_facts = recent_facts;
-    let config = ClientConfig::new(signer(1)).limits(limits);
+    let config = base_config(signer(1)).limits(limits);
     let mut node = Node::with(config, 1, open().committing());
     let runs = [(Some(EPOCH + 1), 1), (Some(EPOCH), 1)];
     let restarts = [1, 20_001, 40_001].map(|seq| (None, seq));

@@ -11,9 +11,9 @@ use std::task::Waker;
 use tidings::code::PublishRefusal::{DedupFull, NotAllowed, NotPermitted, TopicsFull};
 use tidings::outbox::{Answer, Cause, Queue, Request, Row, Sender, Signature, Unsendable, admit};
 use tidings::sim::{FrameKind, Net, Script, ScriptedStation};
-use tidings::{ClientConfig, Duration, Publish, StationConfig, WallMs};
+use tidings::{Duration, Publish, StationConfig, WallMs};
 
-use crate::common::{TOPIC, open, realm, secs, signer};
+use crate::common::{TOPIC, base_config, open, realm, secs, signer};
 
 const OTHER_TOPIC: &str = "other";
 /// The index of the second queue's first row. The first queue never reaches it.
@@ -53,7 +53,7 @@ impl Outbox {
 
     /// Adds the outbox's client to a net with one station.
     fn in_net(rows: u64, mut net: Net) -> Self {
-        let config = ClientConfig::new(signer(1)).resend_for(secs(300));
+        let config = base_config(signer(1)).resend_for(secs(300));
         net.client(config, &[0]);
         Self {
             sender: Sender::new(net.now()),
@@ -234,7 +234,7 @@ fn a_denial_outlasts_the_rows_that_expire_but_not_one_that_is_accepted() {
     assert!(outbox.loads_within(10 * 60) <= 3);
 
     outbox.net.at_scripted(0).set_script(Script::default());
-    let reader = outbox.net.client(ClientConfig::new(signer(2)), &[0]);
+    let reader = outbox.net.client(base_config(signer(2)), &[0]);
     let now = outbox.net.now();
     outbox.net.at(reader).subscribe(now, open()).unwrap();
     outbox.run_for(310);

@@ -8,7 +8,9 @@ use tidings::{
     Turn, Verification,
 };
 
-use crate::common::{self, NOTHING, TOPIC, at, move_to, open, realm, secs, signer, words};
+use crate::common::{
+    self, NOTHING, TOPIC, at, base_config, lagging, move_to, open, realm, secs, signer, words,
+};
 
 const FIRST: StationRef = StationRef(0);
 
@@ -26,7 +28,7 @@ struct Driver {
 }
 
 fn config(stations: u64) -> ClientConfig {
-    let config = ClientConfig::new(signer(1)).resend_for(secs(300));
+    let config = base_config(signer(1)).resend_for(secs(300));
     (0..stations).fold(config, |config, _| config.station(None))
 }
 
@@ -238,7 +240,7 @@ fn lookups_are_declined_unless_the_driver_takes_them() {
         driver.pump = pump(driver.pump);
         let (client, group) = (driver.pump.client_mut(), Group::new(realm(), "weather/x"));
         client.join_group(at(0), group).unwrap();
-        driver.subscribe(Subscribe::new(realm(), TOPIC, Sources::Members));
+        driver.subscribe(lagging(realm(), TOPIC, Sources::Members));
         driver.publish(1, 1);
         (driver.run(2000), driver.others)
     };

@@ -3,14 +3,14 @@
 use std::task::Poll;
 
 use tidings::reader::{ReadError, Reader};
-use tidings::{Client, ClientConfig, Item, Notice, Publish, Seed, Sources, Subscribe};
+use tidings::{Client, Item, Notice, Publish, Seed, Sources};
 
 use crate::common::pubsub::{PubSub, publish_on};
-use crate::common::{TOPIC, ms, realm, secs, signer};
+use crate::common::{TOPIC, base_config, lagging, ms, realm, secs, signer};
 
 /// Starts a reader of every topic, from a position if there is one.
 fn start(site: &mut PubSub, position: Option<&[u8]>) -> Reader {
-    let request = Subscribe::new(realm(), "**", Sources::Open).reading();
+    let request = lagging(realm(), "**", Sources::Open).reading();
     let request = match position {
         Some(bytes) => request.resume_from(bytes).unwrap(),
         None => request.committing(),
@@ -56,7 +56,7 @@ fn committed_facts_are_never_repeated_and_no_other_is_lost() {
                     }
                 }
                 2 if step < 150 => {
-                    site.publisher = site.net.client(ClientConfig::new(signer(1)), &[0]);
+                    site.publisher = site.net.client(base_config(signer(1)), &[0]);
                 }
                 3 => {
                     let position = crash(&mut site, reader);

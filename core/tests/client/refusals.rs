@@ -4,12 +4,13 @@ use tidings::code::{CloseReason, DiagnosticCode, ObjectFault};
 use tidings::sim::{entropy, fake_signer};
 use tidings::topic::{NameFault, TopicName};
 use tidings::{
-    Answer, Binding, ClientConfig, ClientLimits, Intake, LinkEvent, Misuse, Now, Publish, Refusal,
-    Sources, Station, StationConfig, StationLimits, StationRef, Subscribe, Verification, WallMs,
+    Answer, Binding, ClientLimits, Intake, LinkEvent, Misuse, Now, Publish, Refusal, Sources,
+    Station, StationConfig, StationLimits, StationRef, Verification, WallMs,
 };
 
 use crate::common::{
-    self, Fact, Far, Node, TOPIC, asked, at, client, numbers, open, realm, signer, station,
+    self, Fact, Far, Node, TOPIC, asked, at, base_config, client, lagging, numbers, open, realm,
+    signer, station,
 };
 
 fn up(dialled: Option<u16>) -> LinkEvent {
@@ -25,7 +26,7 @@ fn number(topic: &str) -> Publish {
 
 #[test]
 fn a_node_takes_no_link_it_did_not_dial() {
-    let mut client = client(ClientConfig::new(signer(1)).station(None));
+    let mut client = client(base_config(signer(1)).station(None));
     for event in [up(None), up(Some(1))] {
         assert_eq!(client.handle_link(at(0), event), Err(Misuse::NotDialled));
     }
@@ -67,7 +68,7 @@ fn a_station_dials_nobody_and_takes_as_many_links_as_it_may() {
 
 #[test]
 fn a_question_is_answered_once_and_a_signature_that_is_not_good_delivers_nothing() {
-    let config = ClientConfig::new(signer(1)).verification(Verification::Asked);
+    let config = base_config(signer(1)).verification(Verification::Asked);
     let mut node = Node::with(config, 1, open());
     node.seq(at(0), 0, 1);
     let (ask, _) = asked(&mut node.client).pop().expect("a question");
@@ -87,8 +88,8 @@ fn a_question_is_answered_once_and_a_signature_that_is_not_good_delivers_nothing
 fn a_subscription_that_could_get_nothing_is_refused() {
     let mut limits = ClientLimits::default();
     limits.subscriptions = 1;
-    let mut client = client(ClientConfig::new(signer(1)).limits(limits));
-    let nobody = Subscribe::new(realm(), TOPIC, Sources::Nodes(Vec::new()));
+    let mut client = client(base_config(signer(1)).limits(limits));
+    let nobody = lagging(realm(), TOPIC, Sources::Nodes(Vec::new()));
     let mut refusal = |request| client.subscribe(at(0), request).map_err(|no| no.reason);
     assert_eq!(refusal(nobody), Err(Refusal::NoSources));
     assert!(refusal(open()).is_ok());
@@ -231,7 +232,7 @@ fn ending_twice_is_allowed() {
 
 #[test]
 fn a_dial_that_completes_after_close_is_discarded() {
-    let config = ClientConfig::new(signer(1)).station(None).station(None);
+    let config = base_config(signer(1)).station(None).station(None);
     let mut client = client(config);
     client.close(at(0));
     let link = client

@@ -10,7 +10,7 @@ use tidings::{
     Refusal, StationRef,
 };
 
-use crate::common::{Far, TOPIC, at, client, move_to, realm, secs, signer};
+use crate::common::{Far, TOPIC, at, base_config, client, move_to, realm, secs, signer};
 
 use PublishRefusal::{DedupFull, Draining, NotAllowed, TooLarge, TopicsFull, WindowFull};
 
@@ -29,7 +29,7 @@ struct Publisher {
 
 impl Publisher {
     fn new(adjust: impl FnOnce(ClientConfig) -> ClientConfig) -> Self {
-        let config = ClientConfig::new(signer(1)).resend_for(secs(100));
+        let config = base_config(signer(1)).resend_for(secs(100));
         Self {
             client: client(adjust(config.station(None).station(None).station(None))),
             links: [None, None, None],
@@ -182,7 +182,7 @@ fn a_missing_answer_is_not_final() {
 #[test]
 fn a_station_that_may_hold_publications_back_must_answer_probes() {
     let mut publisher = Publisher::new(|config| config);
-    let config = ClientConfig::new(signer(1)).resend_for(secs(100));
+    let config = base_config(signer(1)).resend_for(secs(100));
     publisher.client = crate::common::probing_client(config.station(None));
     let far = Far::answer_as(
         &mut publisher.client,

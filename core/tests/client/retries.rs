@@ -21,48 +21,44 @@ fn config() -> ClientConfig {
 }
 
 #[test]
-fn a_prompt_client_dials_at_least_every_eight_seconds() {
-    let [prompt, default] = [config().retry_promptly(), config()].map(|config| {
-        let mut client = client(config);
-        longest_wait(600_000, |ms| {
-            move_to(&mut client, at(ms));
-            let mut actions = std::iter::from_fn(|| client.poll_action());
-            let dials = actions.any(|action| matches!(action, Action::Dial { .. }));
-            if dials {
-                client
-                    .handle_dial_failed(at(ms), StationRef(0), "refused")
-                    .unwrap();
-            }
-            dials
-        })
+fn a_client_dials_at_least_every_eight_seconds() {
+    let mut client = client(config());
+    let longest = longest_wait(600_000, |ms| {
+        move_to(&mut client, at(ms));
+        let mut actions = std::iter::from_fn(|| client.poll_action());
+        let dials = actions.any(|action| matches!(action, Action::Dial { .. }));
+        if dials {
+            client
+                .handle_dial_failed(at(ms), StationRef(0), "refused")
+                .unwrap();
+        }
+        dials
     });
-    assert_eq!((prompt, default), (8000, 30_000));
+    assert_eq!(longest, 8000);
 }
 
 #[test]
-fn a_prompt_client_asks_a_draining_station_at_least_every_eight_seconds() {
-    let [prompt, default] = [config().retry_promptly(), config()].map(|config| {
-        let mut client = client(config);
-        let mut far = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |_| ());
-        client.subscribe(at(0), open()).unwrap();
-        longest_wait(600_000, |ms| {
-            move_to(&mut client, at(ms));
-            let bodies = far.read(&mut client, at(ms));
-            let mut frames = bodies
-                .iter()
-                .map(|body| Frame::decode(body, Phase::Established));
-            let Some(Ok(Frame::Subscribe(request))) = frames.next() else {
-                return false;
-            };
-            let refused = Frame::Refused(wire::Refused {
-                id: request.id,
-                reason: SubscribeRefusal::Draining,
-                limit: None,
-            });
-            far.frame(&mut client, at(ms), &refused).is_ok()
-        })
+fn a_client_asks_a_draining_station_at_least_every_eight_seconds() {
+    let mut client = client(config());
+    let mut far = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |_| ());
+    client.subscribe(at(0), open()).unwrap();
+    let longest = longest_wait(600_000, |ms| {
+        move_to(&mut client, at(ms));
+        let bodies = far.read(&mut client, at(ms));
+        let mut frames = bodies
+            .iter()
+            .map(|body| Frame::decode(body, Phase::Established));
+        let Some(Ok(Frame::Subscribe(request))) = frames.next() else {
+            return false;
+        };
+        let refused = Frame::Refused(wire::Refused {
+            id: request.id,
+            reason: SubscribeRefusal::Draining,
+            limit: None,
+        });
+        far.frame(&mut client, at(ms), &refused).is_ok()
     });
-    assert_eq!((prompt, default), (8000, 30_000));
+    assert_eq!(longest, 8000);
 }
 
 /// A client with a link to its first station, and a second station whose key it has pinned.
@@ -77,7 +73,7 @@ const SECOND: StationRef = StationRef(1);
 impl TwoHosts {
     fn new() -> Self {
         let pinned = Some(NodeId::new([7; 32]));
-        let mut client = client(config().station(pinned).retry_promptly());
+        let mut client = client(config().station(pinned));
         let first = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |_| ());
         while client.poll_action().is_some() {}
         Self {

@@ -7,17 +7,17 @@ use tidings::wire::{
     DEFAULT_MAX_FRAME, Event, Frame, Object, Publication, PublishedRun, Run, Via, capability,
 };
 use tidings::{
-    Batches, ClientConfig, Intake, Item, LinkError, OnFull, Outcome, Publish, Sources,
-    StationConfig, StationLimits, StationRef, Subscribe, Verification,
+    Batches, Intake, Item, LinkError, OnFull, Outcome, Publish, Sources, StationConfig,
+    StationLimits, StationRef, Subscribe, Verification,
 };
 
 use crate::batch_verifying::{batch, verify};
 use crate::common::pubsub::{facts, notices, publish_on, subscribe};
-use crate::common::{self, Far, Node, at, ms, open, realm, secs, signer};
+use crate::common::{self, Far, Node, at, base_config, lagging, ms, open, realm, secs, signer};
 
 /// A subscriber whose two stations send runs, and know no credit.
 fn reader(verification: Verification, request: Subscribe) -> Node {
-    let config = ClientConfig::new(signer(1)).batches(Batches::Accept);
+    let config = base_config(signer(1)).batches(Batches::Accept);
     let config = config.verification(verification);
     let mut client = common::client(config.station(None).station(None));
     let links = [0, 1].map(|n| {
@@ -148,7 +148,7 @@ fn runs_wait_for_room_instead_of_overtaking_a_pending_check() {
 
 /// Returns the size of the first run in each of two bursts. The first is answered after `millis`.
 fn run_sizes(millis: u64) -> [usize; 2] {
-    let config = ClientConfig::new(signer(1)).batches(Batches::Sign);
+    let config = base_config(signer(1)).batches(Batches::Sign);
     let mut client = common::client(config.station(None));
     let mut far = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |settings| {
         settings.capabilities = capability::BATCH | capability::RUNS;
@@ -187,11 +187,11 @@ fn crosses_a_station(publish_window: usize) {
     limits.publish_window = publish_window;
     let config = StationConfig::new(signer(100)).batch_signatures(true);
     let stations = [net.station(config.limits(limits))];
-    let node = |key| ClientConfig::new(signer(key)).batches(Batches::Sign);
+    let node = |key| base_config(signer(key)).batches(Batches::Sign);
     let publisher = net.client(node(1), &stations);
     let readers = ["weather/*", "weather/0", "weather/1"].map(|filter| {
         let reader = net.client(node(2), &stations);
-        let request = Subscribe::new(realm(), filter, Sources::Open);
+        let request = lagging(realm(), filter, Sources::Open);
         (reader, subscribe(&mut net, reader, request))
     });
     net.run_for(secs(2));

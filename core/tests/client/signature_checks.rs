@@ -2,15 +2,15 @@
 
 use tidings::code::ObjectFault;
 use tidings::wire::{self, Body, Draft};
-use tidings::{Answer, ClientConfig, Verification};
+use tidings::{Answer, Verification};
 
 use crate::common::{
-    EPOCH, Fact, Node, TOPIC, asked, at, id_of, open, other_signature, realm, signer,
+    EPOCH, Fact, Node, TOPIC, asked, at, base_config, id_of, open, other_signature, realm, signer,
 };
 
 #[test]
 fn a_verify_job_has_the_original_object() {
-    let config = ClientConfig::new(signer(1)).verification(Verification::Asked);
+    let config = base_config(signer(1)).verification(Verification::Asked);
     let mut node = Node::with(config, 1, open());
     let object = Fact::numbered(1).sign(&*node.publisher);
     node.object(at(0), 0, &object);
@@ -29,7 +29,7 @@ fn a_verify_job_has_the_original_object() {
 #[test]
 fn of_one_fact_under_two_signatures_that_wait_for_their_answers_one_is_delivered() {
     for last_first in [false, true] {
-        let config = ClientConfig::new(signer(1)).verification(Verification::Asked);
+        let config = base_config(signer(1)).verification(Verification::Asked);
         let mut node = Node::with(config, 1, open());
         let object = Fact::numbered(1).sign(&*node.publisher);
         let twin = other_signature(&object, 1);
@@ -51,7 +51,7 @@ fn of_one_fact_under_two_signatures_that_wait_for_their_answers_one_is_delivered
 
 #[test]
 fn at_most_sixteen_signatures_of_one_fact_are_pending() {
-    let config = ClientConfig::new(signer(1)).verification(Verification::Asked);
+    let config = base_config(signer(1)).verification(Verification::Asked);
     let mut node = Node::with(config, 1, open());
     let object = Fact::numbered(1).sign(&*node.publisher);
     for with in 1..=16 {
@@ -83,7 +83,7 @@ fn at_most_sixteen_signatures_of_one_fact_are_pending() {
 
 #[test]
 fn a_wrong_key_for_a_known_publisher_needs_no_signature_check() {
-    let config = ClientConfig::new(signer(1)).verification(Verification::Asked);
+    let config = base_config(signer(1)).verification(Verification::Asked);
     let mut node = Node::with(config, 1, open());
     node.seq(at(1), 0, 1);
     for (ask, job) in asked(&mut node.client) {

@@ -21,8 +21,8 @@ use tidings::wire::{
 };
 use tidings::{
     Action, AskId, Binding, Client, ClientConfig, Duration, Instant, Intake, Item, LinkError,
-    LinkEvent, LinkId, NodeId, Notice, Now, Question, RealmId, RunId, Seed, Sources, Station,
-    StationConfig, StationRef, Subscribe, SubscriptionId, VerifyJob, WallMs,
+    LinkEvent, LinkId, NodeId, Notice, Now, OnFull, Question, RealmId, RunId, Seed, Sources,
+    Station, StationConfig, StationRef, Subscribe, SubscriptionId, VerifyJob, WallMs,
 };
 
 pub const TOPIC: &str = "weather/acme/app/days/measured_v1";
@@ -61,6 +61,19 @@ pub fn at(millis: u64) -> Now {
 
 pub fn seed() -> Seed {
     Seed::new([3; 32])
+}
+
+/// The settings from which a scripted test starts. The client sends each publication once, and
+/// waits 250 ms for a missing number.
+pub fn base_config(signer: impl Signer + 'static) -> ClientConfig {
+    ClientConfig::new(signer)
+        .resend_for(Duration::ZERO)
+        .order_timeout(ms(250))
+}
+
+/// A subscription that uses no credit for live traffic, and shares its request with equal ones.
+pub fn lagging(realm: RealmId, filter: impl Into<String>, sources: Sources) -> Subscribe {
+    Subscribe::new(realm, filter, sources).on_full(OnFull::Lag)
 }
 
 /// A client that rarely probes, because test peers answer probes only when they read.
@@ -634,7 +647,7 @@ pub struct Node {
 
 impl Node {
     pub fn new(links: u16, request: Subscribe) -> Self {
-        Self::with(ClientConfig::new(signer(1)), links, request)
+        Self::with(base_config(signer(1)), links, request)
     }
 
     pub fn with(config: ClientConfig, links: u16, request: Subscribe) -> Self {
@@ -728,5 +741,5 @@ impl Node {
 }
 
 pub fn open() -> Subscribe {
-    Subscribe::new(realm(), TOPIC, Sources::Open)
+    lagging(realm(), TOPIC, Sources::Open)
 }

@@ -2,11 +2,10 @@
 
 use tidings::sim::Net;
 use tidings::{
-    ClientConfig, Item, Notice, Publish, Refusal, StationConfig, StationLimits, Subscribe,
-    SubscriptionId,
+    Item, Notice, Publish, Refusal, StationConfig, StationLimits, Subscribe, SubscriptionId,
 };
 
-use super::{TOPIC, ms, realm, secs, signer};
+use super::{TOPIC, base_config, ms, realm, secs, signer};
 
 /// A publisher and a reader that are both connected to every station.
 pub struct PubSub {
@@ -26,8 +25,8 @@ impl PubSub {
         let stations: Vec<usize> = (0..stations)
             .map(|n| net.station(StationConfig::new(signer(100 + n)).limits(limits.clone())))
             .collect();
-        let publisher = net.client(ClientConfig::new(signer(1)), &stations);
-        let reader = net.client(ClientConfig::new(signer(2)), &stations);
+        let publisher = net.client(base_config(signer(1)), &stations);
+        let reader = net.client(base_config(signer(2)), &stations);
         net.run_for(secs(1));
         Self {
             net,

@@ -19,11 +19,11 @@ use tidings::distributor::{DistributorConfig, DistributorStatus};
 use tidings::sim::{self, Deployment};
 use tidings::wire::{self, Frame, Phase};
 use tidings::{
-    Delivery, Duration, GroupId, GroupStatus, Item, Notice, Publish, Refusal, Sources, Subscribe,
+    Delivery, Duration, GroupId, GroupStatus, Item, Notice, Publish, Refusal, Sources,
     SubscriptionId,
 };
 
-use crate::common::Far;
+use crate::common::{Far, lagging};
 
 const DISTRIBUTOR: u64 = 1;
 const WRITER: u64 = 2;
@@ -99,7 +99,7 @@ struct Member {
 impl Member {
     fn join(site: &mut Deployment, node: u64) -> Self {
         let group = site.join(node, PREFIX);
-        let request = Subscribe::new(Deployment::realm(), format!("{PREFIX}/*"), Sources::Members);
+        let request = lagging(Deployment::realm(), format!("{PREFIX}/*"), Sources::Members);
         let stream = site
             .with(node, |client, now| {
                 client.subscribe(now, request.group(group))

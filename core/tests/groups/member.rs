@@ -10,7 +10,7 @@ use tidings::{
     Misuse, Notice, Now, Question, Subscribe, Token, WallMs,
 };
 
-use crate::common::{Fact, Node, at, id_of, open, realm, signer};
+use crate::common::{Fact, Node, at, base_config, id_of, open, realm, signer};
 
 pub(crate) const PREFIX: &str = "weather/acme/app";
 /// The rotation interval in milliseconds.
@@ -93,7 +93,7 @@ pub(crate) fn join(client: &mut Client, now: Now) -> GroupId {
 impl Member {
     /// Creates a member that waits for its first keys.
     pub(crate) fn joining(request: impl Fn(GroupId) -> Subscribe) -> Self {
-        Self::with(ClientConfig::new(signer(1)), request)
+        Self::with(base_config(signer(1)), request)
     }
 
     pub(crate) fn with(config: ClientConfig, request: impl Fn(GroupId) -> Subscribe) -> Self {

@@ -2,10 +2,12 @@
 
 use tidings::code::{ObjectFault, SealPolicy, UnopenedReason};
 use tidings::keyring::KeySelector;
-use tidings::{ClientConfig, ClientLimits, Item, Misuse, Now, Sources, Subscribe};
+use tidings::{ClientLimits, Item, Misuse, Now, Sources};
 
 use super::member::{Member, OPENS, PAST, PREFIX, R, join, key_id, keys, refusal, sealed, told};
-use crate::common::{Fact, ORDERS, TOPIC, at, counter, id_of, items, open, realm, signer};
+use crate::common::{
+    Fact, ORDERS, TOPIC, at, base_config, counter, id_of, items, lagging, open, realm, signer,
+};
 
 #[test]
 fn a_decrypted_fact_names_its_key() {
@@ -103,7 +105,7 @@ fn waiting_facts_share_one_request_and_its_failure() {
 #[test]
 fn a_replay_over_many_periods_is_opened_in_every_lane() {
     let mut member = Member::joining(|group| {
-        Subscribe::new(realm(), format!("{PREFIX}/*"), Sources::Open).group(group)
+        lagging(realm(), format!("{PREFIX}/*"), Sources::Open).group(group)
     });
     let first = member.answer(at(0), KeySelector::Current, keys(SealPolicy::Off, &[0]));
     assert_eq!(first, Ok(()));
@@ -182,7 +184,7 @@ fn early_facts_wait_for_the_first_keys() {
 fn a_fact_is_skipped_if_its_waiting_lane_is_full() {
     let mut limits = ClientLimits::default();
     limits.order_max_buffer = 2;
-    let config = ClientConfig::new(signer(1)).limits(limits);
+    let config = base_config(signer(1)).limits(limits);
     let mut member = Member::with(config, |group| open().group(group));
     let first = member.answer(at(0), KeySelector::Current, keys(SealPolicy::Off, &[0]));
     assert_eq!(first, Ok(()));

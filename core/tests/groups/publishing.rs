@@ -9,7 +9,7 @@ use tidings::{
 };
 
 use super::member::{Member, PREFIX, R, join, key_id, keys, refusal};
-use crate::common::{TOPIC, at, open, realm};
+use crate::common::{TOPIC, at, base_config, lagging, open, realm};
 
 fn publish(member: &mut Member, ms: u64, request: Publish) -> Result<(), Refusal> {
     let told = member.node.client.publish(at(ms), request);
@@ -187,11 +187,11 @@ fn a_request_outside_the_group_is_refused() {
         let told = publish(&mut member, 1, request(topic).group(group));
         assert_eq!(told, Err(Refusal::BadGroup), "{topic}");
     }
-    let wide = Subscribe::new(realm(), "weather/acme/**", Sources::Open).group(group);
+    let wide = lagging(realm(), "weather/acme/**", Sources::Open).group(group);
     assert_eq!(subscribe(&mut member, wide), Err(Refusal::BadGroup));
-    let other = Subscribe::new(RealmId::of_name("other"), TOPIC, Sources::Open).group(group);
+    let other = lagging(RealmId::of_name("other"), TOPIC, Sources::Open).group(group);
     assert_eq!(subscribe(&mut member, other), Err(Refusal::BadGroup));
-    let under = Subscribe::new(realm(), "weather/acme/app/**", Sources::Open).group(group);
+    let under = lagging(realm(), "weather/acme/app/**", Sources::Open).group(group);
     assert!(subscribe(&mut member, under).is_ok());
     assert_eq!(written(&mut member, 1), [[0u8; 0]; 0]);
     for prefix in [
@@ -301,7 +301,7 @@ fn the_key_status_is_reported_once_per_change() {
 fn as_many_groups_are_joined_as_the_limits_allow() {
     let mut limits = tidings::ClientLimits::default();
     limits.groups = 2;
-    let config = tidings::ClientConfig::new(crate::common::signer(1)).limits(limits);
+    let config = base_config(crate::common::signer(1)).limits(limits);
     let mut client = crate::common::client(config);
     join(&mut client, at(0));
     assert!(client.join_group(at(0), Group::new(realm(), "a/b")).is_ok());

@@ -4,18 +4,15 @@ use tidings::code::{DiagnosticCode, ObjectFault, SealPolicy, UnopenedReason};
 use tidings::inbound::verdicts::SourceAnswer;
 use tidings::keyring::{KeyPeriod, KeySelector};
 use tidings::sim::START;
-use tidings::{
-    Action, Answer, ClientConfig, ClientLimits, Group, KeyPeriods, Misuse, Question, Sources,
-    Subscribe, WallMs,
-};
+use tidings::{Action, Answer, ClientLimits, Group, KeyPeriods, Misuse, Question, Sources, WallMs};
 
 use super::member::{Member, R, key_id, keys, refusal, sealed, told};
-use crate::common::{Fact, at, counter, items, open, realm, signer};
+use crate::common::{Fact, at, base_config, counter, items, lagging, open, realm, signer};
 
 #[test]
 fn an_unsealed_fact_is_refused_everywhere_and_leaves_no_gap() {
     let mut member = Member::new(SealPolicy::Required);
-    let plain = Subscribe::new(realm(), "weather/**", Sources::Open);
+    let plain = lagging(realm(), "weather/**", Sources::Open);
     let plain = member
         .node
         .client
@@ -105,7 +102,7 @@ fn the_status_lists_the_latest_runs_of_unsealed_facts() {
 fn an_unsealed_fact_counts_once_with_any_number_of_lookups() {
     let mut member = Member::new(SealPolicy::Required);
     for sources in [Sources::Members, Sources::Org("acme".into())] {
-        let looked_up = Subscribe::new(realm(), "weather/**", sources);
+        let looked_up = lagging(realm(), "weather/**", sources);
         let made = member.node.client.subscribe(at(0), looked_up);
         made.expect("accepted");
     }
@@ -127,7 +124,7 @@ fn an_unsealed_fact_counts_once_with_any_number_of_lookups() {
 
 #[test]
 fn a_clear_fact_that_waited_for_its_publisher_is_refused_as_that_and_as_nothing_else() {
-    let mut member = Member::joining(|_| Subscribe::new(realm(), "weather/**", Sources::Members));
+    let mut member = Member::joining(|_| lagging(realm(), "weather/**", Sources::Members));
     member.asks();
     member.node.seq(at(1), 0, 1);
     let mut lookup = None;
@@ -229,7 +226,7 @@ fn a_reader_that_missed_a_rotation_asks_for_each_period_it_missed_once() {
 fn weak_point_1_publishers_that_invent_ids_cost_a_bounded_number_of_questions() {
     let mut limits = ClientLimits::default();
     limits.group_pulls = 32;
-    let config = ClientConfig::new(signer(1)).limits(limits);
+    let config = base_config(signer(1)).limits(limits);
     let mut member = Member::with(config, |group| open().group(group));
     let first = member.answer(
         at(0),
@@ -286,7 +283,7 @@ fn weak_point_1_publishers_that_invent_ids_cost_a_bounded_number_of_questions() 
 fn ten_thousand_publishers_and_their_keys_leave_nothing_behind() {
     let mut limits = ClientLimits::default();
     (limits.lanes, limits.group_publishers, limits.group_pulls) = (16_384, 64, 32);
-    let config = ClientConfig::new(signer(1)).limits(limits);
+    let config = base_config(signer(1)).limits(limits);
     let mut member = Member::with(config, |group| open().group(group));
     let first = member.answer(
         at(0),

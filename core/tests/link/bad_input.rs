@@ -12,10 +12,12 @@ use tidings::code::CloseReason;
 use tidings::pump::Machine;
 use tidings::{
     Client, ClientConfig, Intake, LinkError, LinkEvent, Now, Sources, Station, StationConfig,
-    StationRef, Subscribe, SubscriptionId,
+    StationRef, SubscriptionId,
 };
 
-use crate::common::{self, Fact, Far, TOPIC, at, closed, counter, items, realm, signer, words};
+use crate::common::{
+    self, Fact, Far, TOPIC, at, closed, counter, items, lagging, realm, signer, words,
+};
 
 fn read(name: &str) -> Vec<Json> {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("../../vectors/{name}.json"));
@@ -128,7 +130,7 @@ impl HonestClient {
     fn new(config: ClientConfig) -> Self {
         let mut client = common::client(config.station(None).station(None));
         let mut honest = Far::answer(&mut client, at(0), signer(100), StationRef(0));
-        let request = Subscribe::new(realm(), TOPIC, Sources::Open);
+        let request = lagging(realm(), TOPIC, Sources::Open);
         let stream = client.subscribe(at(0), request).expect("accepted here");
         assert_eq!(honest.types(&mut client, at(0)), ["subscribe 1"]);
         honest.accept(&mut client, at(0), 1);

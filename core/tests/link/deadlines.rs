@@ -2,11 +2,10 @@
 
 use tidings::code::CloseReason;
 use tidings::{
-    Action, Client, ClientConfig, Duration, Intake, LinkEvent, Now, OnFull, RealmId, Sources,
-    StationRef, Subscribe, Turn,
+    Action, Client, Duration, Intake, LinkEvent, Now, OnFull, RealmId, Sources, StationRef, Turn,
 };
 
-use crate::common::{self, Far};
+use crate::common::{self, Far, base_config, lagging};
 
 /// A client whose station answers nothing by itself.
 struct SilentStation {
@@ -18,7 +17,7 @@ struct SilentStation {
 impl SilentStation {
     fn new() -> Self {
         let (now, station) = (common::at(0), StationRef(0));
-        let mut client = common::probing_client(ClientConfig::new(common::signer(1)).station(None));
+        let mut client = common::probing_client(base_config(common::signer(1)).station(None));
         assert!(
             matches!(client.poll_action(), Some(Action::Dial { station: to }) if to == station)
         );
@@ -58,7 +57,7 @@ fn a_subscription_that_is_not_answered_in_thirty_seconds_ends_the_link() {
     let mut silent = SilentStation::new();
     silent.far.shake_hands(&mut silent.client, silent.now);
     let realm = RealmId::of_name("weather");
-    let request = Subscribe::new(realm, "weather/a", Sources::Open);
+    let request = lagging(realm, "weather/a", Sources::Open);
     silent
         .client
         .subscribe(silent.now, request)
@@ -74,10 +73,10 @@ fn a_subscription_that_is_not_answered_in_thirty_seconds_ends_the_link() {
 #[test]
 fn the_thirty_seconds_of_a_subscription_stand_still_while_its_link_is_not_read() {
     let (publisher, now) = (common::signer(1), common::at(0));
-    let config = ClientConfig::new(common::signer(2)).station(None);
+    let config = base_config(common::signer(2)).station(None);
     let mut client = common::probing_client(config);
     let far = &mut Far::answer(&mut client, now, common::signer(101), StationRef(0));
-    let request = Subscribe::new(common::realm(), common::TOPIC, Sources::Open);
+    let request = lagging(common::realm(), common::TOPIC, Sources::Open);
     let request = request.on_full(OnFull::Pause).queue_capacity(1);
     let stream = client.subscribe(now, request).expect("accepted here");
     far.accept(&mut client, now, 1);
@@ -85,7 +84,7 @@ fn the_thirty_seconds_of_a_subscription_stand_still_while_its_link_is_not_read()
     let taken = far.event(&mut client, now, 1, 1, &fact);
     assert_eq!(taken, Ok(Intake::Paused));
     let now = common::at(1000);
-    let request = Subscribe::new(common::realm(), "weather/a", Sources::Open);
+    let request = lagging(common::realm(), "weather/a", Sources::Open);
     client.subscribe(now, request).expect("accepted here");
     common::move_to(&mut client, common::at(21_000));
     assert_eq!(common::items(&mut client, stream).len(), 1);

@@ -7,11 +7,11 @@ use tidings::diagnostic::{Direction, FrameReport};
 use tidings::pump::Machine;
 use tidings::wire::{Frame, capability};
 use tidings::{
-    Batches, Binding, BytesMut, Client, ClientConfig, Intake, Item, LinkEvent, LinkId, Now, OnFull,
-    Publish, Station, StationConfig, StationRef, SubscriptionId,
+    Batches, Binding, BytesMut, Client, Intake, Item, LinkEvent, LinkId, Now, OnFull, Publish,
+    Station, StationConfig, StationRef, SubscriptionId,
 };
 
-use crate::common::{self, Far, TOPIC, at, id_of, move_to, open, realm, signer};
+use crate::common::{self, Far, TOPIC, at, base_config, id_of, move_to, open, realm, signer};
 
 /// One direction of a link.
 #[derive(Default)]
@@ -75,9 +75,7 @@ struct Node {
 impl Node {
     fn new(station: &mut Station, key: u64, batches: Batches) -> Self {
         let (callback, reports) = recorder();
-        let config = ClientConfig::new(signer(key))
-            .station(None)
-            .batches(batches);
+        let config = base_config(signer(key)).station(None).batches(batches);
         let mut client = common::probing_client(config.on_frame(callback));
         let up = |dialled| LinkEvent::Up {
             dialled,
@@ -202,7 +200,7 @@ fn event_run() -> Vec<u8> {
 #[test]
 fn a_run_in_which_the_link_pauses_is_reported_once() {
     let (callback, reports) = recorder();
-    let config = ClientConfig::new(signer(2)).batches(Batches::Accept);
+    let config = base_config(signer(2)).batches(Batches::Accept);
     let mut client = common::client(config.station(None).on_frame(callback));
     // This station knows no credit, so a full queue pauses its link.
     let far = Far::answer_as(&mut client, at(0), signer(90), StationRef(0), |link| {
@@ -250,7 +248,7 @@ fn a_peer_cannot_put_its_own_text_into_a_report() {
 #[test]
 fn a_client_reports_the_frame_that_ends_its_link() {
     let (callback, reports) = recorder();
-    let config = ClientConfig::new(signer(1)).station(None);
+    let config = base_config(signer(1)).station(None);
     let mut client = common::client(config.on_frame(callback));
     let mut far = Far::answer(&mut client, at(0), signer(90), StationRef(0));
     let forbidden = Frame::Unsubscribe(1);

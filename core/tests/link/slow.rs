@@ -6,9 +6,9 @@ use tidings::internal::Progress;
 use tidings::record::{Query, RecordError};
 use tidings::wire::capability::{MESH, RECORDS, SLOW_LINKS};
 use tidings::wire::{self, Frame, Role};
-use tidings::{Action, Client, ClientConfig, KeyId, LinkEvent, Publish, StationConfig, StationRef};
+use tidings::{Action, Client, KeyId, LinkEvent, Publish, StationConfig, StationRef};
 
-use crate::common::{self, Far, TOPIC, at, id_of, move_to, realm, secs, signer};
+use crate::common::{self, Far, TOPIC, at, base_config, id_of, move_to, realm, secs, signer};
 
 /// A client and its scripted station, which move in steps of a second.
 struct Pair {
@@ -20,7 +20,7 @@ struct Pair {
 
 impl Pair {
     fn new() -> Self {
-        let config = ClientConfig::new(signer(1)).station(None);
+        let config = base_config(signer(1)).station(None);
         let mut client = common::probing_client(config.trust(realm(), KeyId::new([5; 32])));
         Self {
             far: Self::answer(&mut client, 0),

@@ -2,8 +2,8 @@
 
 use tidings::sim::{Net, Script, ScriptedStation, fake_signer};
 use tidings::{
-    ClientConfig, Duration, Item, Notice, Outcome, Publish, RealmId, Sources, StationConfig,
-    Subscribe, SubscriptionId,
+    ClientConfig, Duration, Item, Notice, OnFull, Outcome, Publish, RealmId, Sources,
+    StationConfig, Subscribe, SubscriptionId,
 };
 
 const TOPIC: &str = "test/values";
@@ -13,7 +13,7 @@ pub(crate) fn publication() -> Publish {
 }
 
 pub(crate) fn subscription() -> Subscribe {
-    Subscribe::new(RealmId::of_name("test"), TOPIC, Sources::Open)
+    Subscribe::new(RealmId::of_name("test"), TOPIC, Sources::Open).on_full(OnFull::Lag)
 }
 
 pub(crate) struct Rig {
@@ -32,7 +32,10 @@ impl Rig {
             net.scripted_station(ScriptedStation::new(config, net.now()).expect("valid"))
         };
         let stations: Vec<usize> = (0..stations).map(add).collect();
-        net.client(adjust(ClientConfig::new(fake_signer(99))), &stations);
+        let config = ClientConfig::new(fake_signer(99))
+            .resend_for(Duration::ZERO)
+            .order_timeout(Duration::from_millis(250));
+        net.client(adjust(config), &stations);
         net.run_for(Duration::from_secs(1));
         Self { net }
     }

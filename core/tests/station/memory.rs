@@ -3,11 +3,11 @@
 use tidings::code::CloseReason;
 use tidings::{
     ClientConfig, ClientLimits, Intake, Item, LinkEvent, LinkId, MemoryReport, Sources, Station,
-    StationConfig, StationLimits, StationRef, Subscribe,
+    StationConfig, StationLimits, StationRef,
 };
 
 use crate::common::pubsub::PubSub;
-use crate::common::{self, Fact, Far, TOPIC, at, closed, ms, open, realm, secs, signer};
+use crate::common::{self, Fact, Far, TOPIC, at, closed, lagging, ms, open, realm, secs, signer};
 
 /// The spare capacity that an empty table may retain to avoid repeated allocation.
 const KEPT_BYTES: usize = 32 * 1024;
@@ -199,7 +199,7 @@ fn measured_bytes_never_exceed_the_worst_case() {
         let far = &mut Far::answer(&mut client, at(0), signer(101), StationRef(0));
         let mut streams = Vec::new();
         for _ in 0..2 * n {
-            let request = Subscribe::new(realm(), TOPIC, Sources::Open);
+            let request = lagging(realm(), TOPIC, Sources::Open);
             streams.extend(client.subscribe(at(0), request).ok());
         }
         assert_eq!(streams.len(), n);

@@ -410,8 +410,7 @@ static void start_local(Node *node, const char *filter) {
     if (getentropy(config.secret_key, 32) != 0 || getentropy(config.entropy, 32) != 0) {
         fail("cannot get random bytes");
     }
-    uint64_t resend_for_ms = 5 * 60 * 1000;
-    check(tidings_client_new_resending(&config, resend_for_ms, node->now, &node->client));
+    check(tidings_client_new(&config, node->now, &node->client));
     explicit_bzero(&config, sizeof config);
     check(tidings_subscribe_open(node->client, node->now, node->realm, filter,
                                  &node->subscription));

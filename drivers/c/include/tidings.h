@@ -154,20 +154,21 @@ typedef struct TidingsItem {
 extern "C" {
 #endif // __cplusplus
 
-// Creates a client. Its first actions dial the stations.
+// Creates a client that resends for five minutes. Its first actions dial the stations.
 enum TidingsStatus tidings_client_new(const struct TidingsConfig *config,
                                       struct TidingsNow now,
                                       struct TidingsClient **client);
 
 // Creates a client that resends each publication for up to `resend_for_ms`, until a station
-// accepts it or refuses it for good. `tidings_publish` then needs no link. 0 turns resending off.
+// accepts it or refuses it for good. 0 turns resending off, and `tidings_publish` then needs a
+// link.
 enum TidingsStatus tidings_client_new_resending(const struct TidingsConfig *config,
                                                 uint64_t resend_for_ms,
                                                 struct TidingsNow now,
                                                 struct TidingsClient **client);
 
 // Creates a client from the output of `tidings invite --json`, or from one station's address. It
-// joins the invitation's sealed group, runs TLS itself, and resends for five minutes.
+// joins the invitation's sealed group, and runs TLS itself.
 //
 // `secret_key` has 32 bytes. With NULL, the client uses the invitation's key, or a fresh one for
 // an address. `last_epoch` is as in `TidingsConfig`. This call reads the system's date and random
@@ -266,6 +267,7 @@ enum TidingsStatus tidings_publish(struct TidingsClient *client,
 enum TidingsStatus tidings_last_epoch(struct TidingsClient *client, uint64_t *epoch);
 
 // Subscribes to the publications of the listed publishers. An empty list is refused.
+// While the queue of items is full, the backlog waits at the stations.
 enum TidingsStatus tidings_subscribe(struct TidingsClient *client,
                                      struct TidingsNow now,
                                      const char *realm,

@@ -7,6 +7,7 @@ use std::ffi::c_char;
 use std::mem::MaybeUninit;
 
 use tidings::{Binding, Instant, Misuse, NodeId, Publish, Sources, StationRef, Subscribe};
+use tidings_common::files::NodeConfig;
 
 use crate::boundary::{LAST_ERROR, array, call, call_into, guard, realm_id, room, text};
 use crate::failure::{Failure, NULL, TOO_SMALL};
@@ -16,19 +17,21 @@ use crate::{
     TidingsNodeId, TidingsNow, TidingsStatus, setup, stream,
 };
 
-/// Creates a client. Its first actions dial the stations.
+/// Creates a client that resends for five minutes. Its first actions dial the stations.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn tidings_client_new(
     config: Option<&TidingsConfig>,
     now: TidingsNow,
     client: Option<&mut MaybeUninit<*mut TidingsClient>>,
 ) -> TidingsStatus {
+    let resend_for_ms = NodeConfig::RESEND_FOR.as_millis() as u64;
     // SAFETY: both functions require the same of their caller.
-    unsafe { tidings_client_new_resending(config, 0, now, client) }
+    unsafe { tidings_client_new_resending(config, resend_for_ms, now, client) }
 }
 
 /// Creates a client that resends each publication for up to `resend_for_ms`, until a station
-/// accepts it or refuses it for good. `tidings_publish` then needs no link. 0 turns resending off.
+/// accepts it or refuses it for good. 0 turns resending off, and `tidings_publish` then needs a
+/// link.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn tidings_client_new_resending(
     config: Option<&TidingsConfig>,
@@ -50,7 +53,7 @@ pub unsafe extern "C" fn tidings_client_new_resending(
 }
 
 /// Creates a client from the output of `tidings invite --json`, or from one station's address. It
-/// joins the invitation's sealed group, runs TLS itself, and resends for five minutes.
+/// joins the invitation's sealed group, and runs TLS itself.
 ///
 /// `secret_key` has 32 bytes. With NULL, the client uses the invitation's key, or a fresh one for
 /// an address. `last_epoch` is as in `TidingsConfig`. This call reads the system's date and random
@@ -302,6 +305,7 @@ pub extern "C" fn tidings_last_epoch(
 }
 
 /// Subscribes to the publications of the listed publishers. An empty list is refused.
+/// While the queue of items is full, the backlog waits at the stations.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn tidings_subscribe(
     client: Option<&mut TidingsClient>,

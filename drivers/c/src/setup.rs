@@ -30,10 +30,8 @@ pub(crate) fn from_config(
     let key = NodeKey::new(SecretKey::from_seed(config.secret_key));
     let mut settings = ClientConfig::new(key.clone())
         .allow_local(config.allow_local)
-        .batches(Batches::Sign);
-    if resend_for_ms > 0 {
-        settings = settings.resend_for(Duration::from_millis(resend_for_ms));
-    }
+        .batches(Batches::Sign)
+        .resend_for(Duration::from_millis(resend_for_ms));
     for TidingsNodeId { bytes } in stations {
         settings = settings.station((*bytes != [0; 32]).then(|| NodeId::new(*bytes)));
     }

@@ -83,7 +83,16 @@ static void bad_requests(TidingsClient *client) {
     EXPECT(REFUSED, subscribe_open(client, now, "a", "\xff", &id));
     EXPECT(REFUSED, publish(client, now, "a", "a/*", one, 1, &id));
     EXPECT(REFUSED, publish(client, now, "a", "a", one, 0, &id));
+}
+
+static void only_a_client_that_does_not_resend_needs_a_link(void) {
+    TidingsClient *client;
+    EXPECT(OK, client_new(&valid, now, &client));
+    EXPECT(OK, publish(client, now, "a", "a", one, 1, &id));
+    tidings_client_free(client);
+    EXPECT(OK, client_new_resending(&valid, 0, now, &client));
     EXPECT(WOULD_BLOCK, publish(client, now, "a", "a", one, 1, &id));
+    tidings_client_free(client);
 }
 
 static void life_of_a_link(TidingsClient *client) {
@@ -250,6 +259,7 @@ int main(void) {
     a_bad_target_is_refused_and_never_shows_a_key();
     a_tls_handshake_ends_with_its_reason();
     resending_needs_no_link_and_ends_in_time();
+    only_a_client_that_does_not_resend_needs_a_link();
     EXPECT(OK, client_new(&valid, now, &client));
     null_pointers(client);
     bad_requests(client);

@@ -38,8 +38,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let config = ClientConfig::new(generate_key()?)
         .allow_local(true)
         .station(None)
-        .verification(Verification::Asked)
-        .resend_for(Duration::from_secs(300));
+        .verification(Verification::Asked);
     let mut client = Client::new(config.build()?, seed, entropy, clock.now());
     let realm = RealmId::of_name("conformance");
     client.subscribe(clock.now(), Subscribe::new(realm, TOPIC, Sources::Open))?;

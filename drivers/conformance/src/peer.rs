@@ -11,14 +11,26 @@ use tidings::link::{HandshakeStep, Link, LinkSettings, PROBE_EVERY_MAX};
 use tidings::pump::Machine;
 use tidings::wire::{Frame, FrameSplit, PREFIX, Phase, Role, next_frame};
 use tidings::{
-    Binding, Client, ClientConfig, Entropy, Intake, LinkEvent, LinkId, Now, Seed, Station,
-    StationConfig, StationRef, Turn,
+    Binding, Client, ClientConfig, Duration, Entropy, Intake, LinkEvent, LinkId, Now, OnFull,
+    RealmId, Seed, Sources, Station, StationConfig, StationRef, Subscribe, Turn,
 };
 
 use crate::entry::{Result, at, ensure, key, millis, refused};
 
 /// The most deadlines that one step may pass. It stops traces with absurd times.
 const MAX_DEADLINES: usize = 100_000;
+
+/// The settings that the traces assume: no resending, and an order timeout of 250 ms.
+pub(crate) fn config(key: SecretKey) -> ClientConfig {
+    ClientConfig::new(key)
+        .resend_for(Duration::ZERO)
+        .order_timeout(Duration::from_millis(250))
+}
+
+/// A subscription to anybody that uses no credit for live traffic.
+pub(crate) fn lagging(realm: RealmId, filter: impl Into<String>) -> Subscribe {
+    Subscribe::new(realm, filter, Sources::Open).on_full(OnFull::Lag)
+}
 
 /// Builds a client with `stations` stations to dial. It probes as rarely as it can.
 pub(crate) fn client(

@@ -27,7 +27,6 @@ fn main() -> Result<(), Error> {
     let mut poll = Poll::new()?;
     let waker = Arc::new(Waker::new(poll.registry(), LINES)?);
     let dialling = NodeSettings::new(generate_key()?).station(&station.address())?;
-    let dialling = dialling.resend_for(std::time::Duration::from_secs(300));
     let (mut node, _no_epochs) = PollDriver::node(dialling, poll.registry(), NODE)?;
     let request = Subscribe::new(realm, TOPIC, Sources::Open);
     let subscription = node.with(|client, now| client.subscribe(now, request))?;

@@ -50,7 +50,6 @@ impl Node {
     /// # use std::time::Duration;
     /// # fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
     /// let request = Subscribe::new(RealmId::of_name("demo"), "demo/**", Sources::Open);
-    /// let request = request.on_full(OnFull::Pause);
     /// let items = node.subscribe_and_wait(request, Duration::from_secs(10))?;
     /// # Ok(()) }
     /// ```

@@ -4,9 +4,9 @@ use tidings::internal::fakes::{START, entropy, fake_signer};
 use tidings::wire::capability::{BATCH, RUNS};
 use tidings::wire::{self, Event, Frame, Publish, Role, Route, Run, Via};
 use tidings::{
-    Action, Answer, AskId, Batches, Binding, Client, ClientConfig, Instant, Item, LinkEvent, Now,
-    Question, Seed, Sources, Station, StationConfig, StationRef, Subscribe, SubscriptionId, Turn,
-    Verification,
+    Action, Answer, AskId, Batches, Binding, Client, ClientConfig, Duration, Instant, Item,
+    LinkEvent, Now, OnFull, Question, Seed, Sources, Station, StationConfig, StationRef, Subscribe,
+    SubscriptionId, Turn, Verification,
 };
 
 use crate::harness::hostile::Subject;
@@ -35,6 +35,8 @@ impl Receiver {
             .allow_local(true)
             .station(None)
             .batches(Batches::Accept)
+            .resend_for(Duration::ZERO)
+            .order_timeout(Duration::from_millis(250))
             .verification(verification);
         let mut client = Client::new(
             config.build().unwrap(),
@@ -43,7 +45,10 @@ impl Receiver {
             BEGIN,
         );
         let subscription = client
-            .subscribe(BEGIN, Subscribe::new(realm(), TOPIC, Sources::Open))
+            .subscribe(
+                BEGIN,
+                Subscribe::new(realm(), TOPIC, Sources::Open).on_full(OnFull::Lag),
+            )
             .unwrap();
         while client.poll_action().is_some() {}
         Self::connect(Subject::Client(Box::new(client)), Some(subscription))

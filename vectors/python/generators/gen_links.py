@@ -124,6 +124,7 @@ def backoff():
             trace(f"a_station_that_is_not_there_{number}_{station}", seed, station, *[down] * 24)
     trace("a_station_that_asks_for_others", "05" * 32, 0, *[away] * 12)
     trace("a_life_as_long_as_the_wait_is_a_new_beginning", "06" * 32, 0, *[down] * 8, (30_000, False), down, down, (60_000, False), (60_000, False))
+    trace("only_a_life_of_the_longest_wait_ends_it", "03" * 32, 0, *[down] * 15, (29_999, False), *[down] * 1, (30_000, False))
     trace("a_life_shorter_than_the_wait_is_not", "07" * 32, 0, *[down] * 6, *[(249, False)] * 12)
     trace("others_first_and_then_as_usual", "08" * 32, 1, (90_000, True), down, down, (400_000, True), (400_000, False))
     # The life that is just long enough, whatever the wait was.

@@ -143,6 +143,7 @@ class K:
     redial_least_ms = 250
     redial_away_ms = 5_000
     redial_most_ms = 30_000
+    redial_client_most_ms = 8_000
     redial_growth = 3
 
     # Section 9.14: slow links.

@@ -167,8 +167,8 @@ class Backoff:
         least = K.redial_away_ms if step["away"] else K.redial_least_ms
         wait = self.jitter.between(least, max(self.last, least) * K.redial_growth)
         self.last = min(wait, K.redial_most_ms)
-        self.waits.append(self.last)
-        return {"out": self.last}
+        self.waits.append(min(self.last, K.redial_client_most_ms))
+        return {"out": self.waits[-1]}
 
     def counters(self):
         return {"waits": len(self.waits), "longest": max(self.waits)}

@@ -13,8 +13,8 @@ impl Client {
         self.id
     }
 
-    /// How long the client resends a publication at most. `None` without
-    /// [`ClientConfig::resend_for`](crate::ClientConfig::resend_for).
+    /// How long the client resends a publication at most. `None` if
+    /// [`ClientConfig::resend_for`](crate::ClientConfig::resend_for) is zero.
     pub fn resends_for(&self) -> Option<Duration> {
         self.config.resend_for
     }

@@ -7,7 +7,6 @@
 use super::progress::is_advancing;
 use crate::call::{Request, ServiceId};
 use crate::code::UnopenedReason;
-use crate::rules::patience::PATIENCE;
 use crate::{
     Client, Duration, GroupId, GroupStatus, Instant, Now, Publish, Refusal, SubscriptionId, Ticket,
 };
@@ -27,7 +26,7 @@ const REDIAL: Duration = Duration::from_secs(1);
 
 /// How long a node waits for a station or for keys: as long as it resends.
 pub fn patience(client: &Client) -> Duration {
-    client.resends_for().unwrap_or(PATIENCE)
+    client.resends_for().unwrap_or_default()
 }
 
 /// Whether `finish` gives up on the outcomes for which it has `waited`.

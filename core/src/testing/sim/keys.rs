@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::{FAKE_PROFILE, START, fake_signer};
 use crate::crypto::{Profile, SecretKey, Signer};
 use crate::record::{Record, RecordDraft, Statement, key_id};
-use crate::{ClientConfig, KeyId, NodeId, RealmId, Sources, StationConfig};
+use crate::{ClientConfig, Duration, KeyId, NodeId, RealmId, Sources, StationConfig};
 
 #[derive(Debug)]
 pub(super) struct Keys {
@@ -78,8 +78,8 @@ impl Keys {
 
     pub(super) fn client_config(&self, key: usize) -> ClientConfig {
         match self.real {
-            true => ClientConfig::new(real(key as u8)),
-            false => ClientConfig::new(fake_signer(key as u64)),
+            true => base_config(real(key as u8)),
+            false => base_config(fake_signer(key as u64)),
         }
     }
 
@@ -111,4 +111,14 @@ impl Keys {
         let chosen = chosen.filter(|(key, _)| bits & (1 << key) != 0);
         Sources::Nodes(chosen.map(|(_, id)| *id).collect())
     }
+}
+
+/// The settings from which every plan starts, and on which the meaning of a seed depends. The
+/// client sends each publication once, waits 250 ms for order, and backs off for up to 30 s.
+pub(super) fn base_config(signer: impl Signer + 'static) -> ClientConfig {
+    let mut config = ClientConfig::new(signer);
+    config.max_retry_wait = Duration::MAX;
+    config
+        .resend_for(Duration::ZERO)
+        .order_timeout(Duration::from_millis(250))
 }

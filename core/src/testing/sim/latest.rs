@@ -34,6 +34,7 @@ use super::lookups::Lookups;
 use super::world::scenario::{DiskOp, LogOp, Scenario};
 use super::world::stores::Stores;
 use super::{Fault, Net, Options, Outcomes, Tally};
+use crate::client::config::MAX_RETRY_WAIT;
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::latest::{Status, ViewId};
 use crate::{Delivery, Duration, Publish, Sources, Verification};
@@ -162,8 +163,8 @@ impl<'a> Site<'a> {
             .limits(self.scenario.client_limits.clone())
             .batches(plan.batches)
             .replication_factor(plan.replication)
-            .resend_for(ms(20_000))
-            .retry_promptly();
+            .resend_for(ms(20_000));
+        config.max_retry_wait = MAX_RETRY_WAIT;
         for station in &plan.stations {
             config = config.station(Some(self.keys.station_id(*station)));
         }

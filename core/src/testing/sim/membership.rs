@@ -16,7 +16,9 @@ use super::hash::Hash;
 use super::{FrameKind, Habit, Options, Outcomes, Script};
 use crate::code::PublishRefusal;
 use crate::record::{Record, Statement};
-use crate::{Duration, GroupId, NodeId, Publish, Rng, Seed, Sources, Subscribe, SubscriptionId};
+use crate::{
+    Duration, GroupId, NodeId, OnFull, Publish, Rng, Seed, Sources, Subscribe, SubscriptionId,
+};
 
 const ROTATION_MS: u64 = 60_000;
 const ROUND_MS: u64 = 12_000;
@@ -177,7 +179,9 @@ impl World {
             _ => site.admit(key),
         };
         let group = site.join(key, SEALED);
-        let request = |topic| Subscribe::new(Deployment::realm(), topic, Sources::Members);
+        let request = |topic| {
+            Subscribe::new(Deployment::realm(), topic, Sources::Members).on_full(OnFull::Lag)
+        };
         let streams = [request(CLEAR), request(SEALED).group(group)].map(|request| {
             site.with(key, |client, now| client.subscribe(now, request))
                 .expect("a valid request")

@@ -3,12 +3,11 @@
 use tidings::code::CloseReason;
 use tidings::wire::Positions;
 use tidings::{
-    ClientConfig, ClientLimits, Delivery, Item, Misuse, Mode, Now, OnFull, SubscriptionId, Turn,
-    WallMs,
+    ClientLimits, Delivery, Item, Misuse, Mode, Now, OnFull, SubscriptionId, Turn, WallMs,
 };
 
 use super::{MESH, NodeWithStations};
-use crate::common::{NOTHING, at, open, signer};
+use crate::common::{NOTHING, at, base_config, open, signer};
 
 /// Returns the next fact, skipping notices.
 fn take(node: &mut NodeWithStations, stream: SubscriptionId) -> Delivery {
@@ -335,7 +334,7 @@ fn a_full_stream_with_more_behind_it_is_committed_when_that_is_in_it() {
 fn an_unreported_drop_blocks_a_commit() {
     let mut limits = ClientLimits::default();
     limits.lanes = 1;
-    let config = ClientConfig::new(signer(1)).limits(limits);
+    let config = base_config(signer(1)).limits(limits);
     let mut node = NodeWithStations::with(config, &[MESH]);
     let stream = committing(&mut node);
     node.event(0, 1);

@@ -5,7 +5,7 @@ use tidings::wire::{self, Frame};
 use tidings::{NodeId, SubscriptionId};
 
 use super::{MESH, NodeWithStations};
-use crate::common::NOTHING;
+use crate::common::{NOTHING, lagging};
 
 const OTHER: [u8; 32] = [88; 32];
 
@@ -110,7 +110,7 @@ fn a_position_is_kept_for_each_station_and_each_filter() {
     let mut node = NodeWithStations::new(2);
     let _first = node.subscribed();
     node.event(0, 1);
-    let wide = tidings::Subscribe::new(crate::common::realm(), "**", tidings::Sources::Open);
+    let wide = lagging(crate::common::realm(), "**", tidings::Sources::Open);
     let _second = node.client.subscribe(node.now(), wide).unwrap();
     node.accept(0);
     node.event(0, 2);

@@ -1,11 +1,10 @@
 //! One test for each rule about outage notices.
 
-use tidings::ClientConfig;
 use tidings::code::{CloseReason, SubscribeRefusal};
 use tidings::wire::{Frame, ResumeOutcome};
 
 use super::NodeWithStations;
-use crate::common::{NOTHING, at, open, signer};
+use crate::common::{NOTHING, at, base_config, open, signer};
 
 #[test]
 fn a_carrier_is_a_link_whose_station_accepted() {
@@ -356,7 +355,7 @@ fn a_step_of_the_wall_clock_shortens_no_window() {
 
 #[test]
 fn the_end_of_a_link_ends_no_stream() {
-    let mut node = NodeWithStations::with(ClientConfig::new(signer(1)), &[super::MESH]);
+    let mut node = NodeWithStations::with(base_config(signer(1)), &[super::MESH]);
     let stream = node.subscribed();
     for _ in 0..3 {
         node.down(0, CloseReason::Io);

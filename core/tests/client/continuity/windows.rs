@@ -3,16 +3,16 @@
 use tidings::code::CloseReason;
 use tidings::inbound::queue::OnFull;
 use tidings::wire::{Frame, Phase, Progress};
-use tidings::{ClientConfig, Intake, LinkEvent, Now, SubscriptionId, Turn};
+use tidings::{Intake, LinkEvent, Now, SubscriptionId, Turn};
 
 use super::{MESH, NodeWithStations};
-use crate::common::{Fact, at, items, move_to, open, signer};
+use crate::common::{Fact, at, base_config, items, move_to, open, signer};
 
 const OTHER: [u8; 32] = [78; 32];
 
 /// A node with one station, which it probes every 30 seconds.
 fn node() -> NodeWithStations {
-    NodeWithStations::with(ClientConfig::new(signer(1)), &[MESH])
+    NodeWithStations::with(base_config(signer(1)), &[MESH])
 }
 
 #[test]

@@ -9,11 +9,13 @@ use tidings::record::{RecordDraft, Statement, TermDraft, key_id};
 use tidings::store::{Event, MemoryStore, Request, Retention};
 use tidings::wire::{Frame, PutRecord, capability};
 use tidings::{
-    Batches, Binding, Client, ClientConfig, ClientLimits, Intake, Item, LinkEvent, LinkId, Now,
-    Station, StationConfig, StationRef, Subscribe, SubscriptionId,
+    Batches, Binding, Client, ClientLimits, Intake, Item, LinkEvent, LinkId, Now, Station,
+    StationConfig, StationRef, Subscribe, SubscriptionId,
 };
 
-use crate::common::{self, Fact, Far, at, id_of, items, move_to, realm, signer, words};
+use crate::common::{
+    self, Fact, Far, at, base_config, id_of, items, move_to, realm, signer, words,
+};
 
 const REALM_KEY: u64 = 2;
 const FIRST_MEMBER: u64 = 1000;
@@ -151,7 +153,7 @@ impl Site {
     /// Replaces the reader, and lets it read until nothing more comes.
     pub(super) fn start(&mut self, limits: ClientLimits, request: Subscribe) {
         self.stop();
-        let config = ClientConfig::new(signer(1)).limits(limits).station(None);
+        let config = base_config(signer(1)).limits(limits).station(None);
         let config = config.batches(Batches::Sign).max_frame(1 << 16);
         let mut client = common::client(config.trust(realm(), key_id(&signer(REALM_KEY))));
         let (now, binding) = (self.now(), Binding::Local);

@@ -2,14 +2,14 @@
 
 use tidings::internal::{DialStage, Progress, handle_dial_stage, tls_timeout};
 use tidings::sim::Net;
-use tidings::{Client, ClientConfig, Duration, Publish, StationConfig, StationRef};
+use tidings::{Client, Duration, Publish, StationConfig, StationRef};
 
-use crate::common::{TOPIC, at, client, move_to, ms, realm, secs, signer};
+use crate::common::{TOPIC, at, base_config, client, move_to, ms, realm, secs, signer};
 
 const STALLED: Duration = Duration::from_secs(2);
 
 fn dialling() -> (Client, Progress) {
-    let client = client(ClientConfig::new(signer(1)).station(None));
+    let client = client(base_config(signer(1)).station(None));
     let progress = Progress::new(&client, at(0).mono);
     (client, progress)
 }
@@ -17,7 +17,7 @@ fn dialling() -> (Client, Progress) {
 fn net() -> (Net, Progress) {
     let mut net = Net::new(1);
     net.station(StationConfig::new(signer(100)));
-    net.client(ClientConfig::new(signer(1)).resend_for(secs(300)), &[0]);
+    net.client(base_config(signer(1)).resend_for(secs(300)), &[0]);
     let now = net.now().mono;
     let progress = Progress::new(net.at(0), now);
     (net, progress)

@@ -4,11 +4,11 @@ use tidings::code::DiagnosticCode;
 use tidings::code::PublishRefusal::NotYetValid;
 use tidings::outbox::{Cause, Sender, Unsendable};
 use tidings::sim::Net;
-use tidings::{ClientConfig, Sources, StationConfig, StationLimits, Subscribe, SubscriptionId};
+use tidings::{Sources, StationConfig, StationLimits, SubscriptionId};
 
 use super::{OTHER, OTHER_TOPIC, Outbox};
 use crate::common::pubsub::{facts, notices, publish_on, subscribe};
-use crate::common::{id_of, ms, open, realm, secs, signer};
+use crate::common::{base_config, id_of, lagging, ms, open, realm, secs, signer};
 
 const READER: usize = 1;
 
@@ -17,8 +17,8 @@ fn with_reader(rows: u64, limits: StationLimits) -> (Outbox, [SubscriptionId; 2]
     let mut net = Net::new(1);
     net.station(StationConfig::new(signer(100)).limits(limits));
     let mut outbox = Outbox::in_net(rows, net);
-    outbox.net.client(ClientConfig::new(signer(2)), &[0]);
-    let requests = [open(), Subscribe::new(realm(), OTHER_TOPIC, Sources::Open)];
+    outbox.net.client(base_config(signer(2)), &[0]);
+    let requests = [open(), lagging(realm(), OTHER_TOPIC, Sources::Open)];
     let streams = requests.map(|request| subscribe(&mut outbox.net, READER, request));
     (outbox, streams)
 }

@@ -3,12 +3,12 @@
 use tidings::code::NoticeCode;
 use tidings::sim::Net;
 use tidings::{
-    Batches, ClientConfig, Item, OnFull, Outcome, Refusal, Rng, Seed, Sources, StationConfig,
-    StationLimits, Subscribe, SubscriptionId,
+    Batches, Item, OnFull, Outcome, Refusal, Rng, Seed, Sources, StationConfig, StationLimits,
+    SubscriptionId,
 };
 
 use crate::common::pubsub::{facts, notices, publish, publish_on, subscribe};
-use crate::common::{TOPIC, counter, ms, open, realm, secs, signer};
+use crate::common::{TOPIC, base_config, counter, lagging, ms, open, realm, secs, signer};
 
 const LINES: u64 = 500;
 const SEEDS: std::ops::Range<u8> = 0..32;
@@ -33,13 +33,13 @@ impl World {
             0 => Batches::Sign,
             _ => Batches::Off,
         });
-        let config = ClientConfig::new(signer(1)).batches(sending);
+        let config = base_config(signer(1)).batches(sending);
         let config = match resends {
             true => config.resend_for(secs(300)),
             false => config,
         };
         let publisher = net.client(config, &[station]);
-        let reader = net.client(ClientConfig::new(signer(2)).batches(reading), &[station]);
+        let reader = net.client(base_config(signer(2)).batches(reading), &[station]);
         net.run_for(secs(1));
         let stream = subscribe(&mut net, reader, open().on_full(OnFull::Pause));
         Self {
@@ -130,7 +130,7 @@ fn nothing_overtakes_a_publication_that_the_station_has_refused_for_a_while() {
         limits.topics = 1;
         let mut world = World::new(seed, true, limits);
         let (net, reader) = (&mut world.net, world.reader);
-        let other = subscribe(net, reader, Subscribe::new(realm(), "a", Sources::Open));
+        let other = subscribe(net, reader, lagging(realm(), "a", Sources::Open));
         publish_on(net, reader, "a", 0).unwrap();
         // New publications are in flight behind the refused ones when the station gets room.
         net.delay(world.publisher, 0, secs(2));

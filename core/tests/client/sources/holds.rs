@@ -3,14 +3,12 @@
 use tidings::code::{DropReason, ObjectFault};
 use tidings::inbound::verdicts::SourceAnswer;
 use tidings::wire::{self, Body, Draft};
-use tidings::{
-    Answer, ClientConfig, Instant, Item, Misuse, Now, OnFull, Source, Sources, Subscribe,
-    Verification, WallMs,
-};
+use tidings::{Answer, Instant, Item, Misuse, Now, OnFull, Source, Sources, Verification, WallMs};
 
 use super::lookup_node::{LookupNode, admitted, asked, members, org, refused, until};
 use crate::common::{
-    EPOCH, Fact, Node, TOPIC, asked as signatures, at, id_of, items, realm, signer,
+    EPOCH, Fact, Node, TOPIC, asked as signatures, at, base_config, id_of, items, lagging, realm,
+    signer,
 };
 
 #[test]
@@ -50,7 +48,7 @@ fn where_all_dropped_it_for_a_budget_a_later_copy_gets_another_chance() {
 #[test]
 fn a_drop_is_final_once_another_reader_has_the_fact() {
     let mut reader = LookupNode::new();
-    let open = reader.subscribe(Subscribe::new(realm(), TOPIC, Sources::Open));
+    let open = reader.subscribe(lagging(realm(), TOPIC, Sources::Open));
     reader.fact(0, 1);
     let ask = reader.one();
     assert_eq!(
@@ -235,7 +233,7 @@ fn an_answer_is_taken_once_and_only_to_its_question() {
 
 #[test]
 fn signatures_checked_elsewhere_come_first() {
-    let config = ClientConfig::new(signer(1)).verification(Verification::Asked);
+    let config = base_config(signer(1)).verification(Verification::Asked);
     let mut node = Node::with(config, 1, members());
     node.seq(at(0), 0, 1);
     let (ask, job) = signatures(&mut node.client).pop().expect("a signature");
@@ -266,7 +264,7 @@ fn an_anycast_waits_for_the_one_reader_it_is_for() {
     reader.node.fact(at(0), 0, one(1));
     let ask = reader.one();
     reader.told(1, ask, refused());
-    let open = reader.subscribe(Subscribe::new(realm(), TOPIC, Sources::Open));
+    let open = reader.subscribe(lagging(realm(), TOPIC, Sources::Open));
     reader.node.fact(at(2), 0, one(2));
     assert_eq!(reader.words_of(open), ["2"], "not the one that refuses it");
     assert!(reader.words().is_empty());
@@ -329,7 +327,7 @@ fn a_long_burst_leaves_room_for_another_publisher() {
 
 #[test]
 fn nothing_is_committed_past_a_fact_that_waits_for_its_lookup() {
-    let mut node = Node::with(ClientConfig::new(signer(1)), 1, members().committing());
+    let mut node = Node::with(base_config(signer(1)), 1, members().committing());
     let stream = node.stream;
     let commit = |node: &mut Node| {
         let got = items(&mut node.client, stream);

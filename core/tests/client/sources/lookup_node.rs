@@ -3,11 +3,13 @@
 use tidings::code::{DropReason, SourceRefusal};
 use tidings::inbound::verdicts::SourceAnswer;
 use tidings::{
-    Action, Answer, AskId, Client, ClientConfig, ClientLimits, Instant, Misuse, NodeId, Now,
-    Question, RealmId, Source, Sources, Subscribe, SubscriptionId, WallMs,
+    Action, Answer, AskId, Client, ClientLimits, Instant, Misuse, NodeId, Now, Question, RealmId,
+    Source, Sources, Subscribe, SubscriptionId, WallMs,
 };
 
-use crate::common::{self, Node, TOPIC, at, id_of, items, realm, signer, words};
+use crate::common::{
+    self, Node, TOPIC, at, base_config, id_of, items, lagging, realm, signer, words,
+};
 
 /// A question about a publisher.
 #[derive(Clone, Debug, PartialEq)]
@@ -42,11 +44,11 @@ pub(crate) fn asked(client: &mut Client) -> Vec<Asked> {
 }
 
 pub(crate) fn members() -> Subscribe {
-    Subscribe::new(realm(), TOPIC, Sources::Members)
+    lagging(realm(), TOPIC, Sources::Members)
 }
 
 pub(crate) fn org(name: &str) -> Subscribe {
-    Subscribe::new(realm(), TOPIC, Sources::Org(name.into()))
+    lagging(realm(), TOPIC, Sources::Org(name.into()))
 }
 
 pub(crate) fn until(millis: u64) -> SourceAnswer {
@@ -77,7 +79,7 @@ impl LookupNode {
     pub(crate) fn with(links: u16, change: impl FnOnce(&mut ClientLimits)) -> Self {
         let mut limits = ClientLimits::default();
         change(&mut limits);
-        let config = ClientConfig::new(signer(1)).limits(limits);
+        let config = base_config(signer(1)).limits(limits);
         Self {
             node: Node::with(config, links, members()),
         }

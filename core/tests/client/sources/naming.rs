@@ -2,13 +2,13 @@
 
 use tidings::code::SourceRefusal::{self, NotDelegated, NotFound, Withdrawn};
 use tidings::inbound::verdicts::SourceAnswer;
-use tidings::{ClientConfig, Item, NodeId, Notice, OnFull, Sources, Subscribe};
+use tidings::{Item, NodeId, Notice, OnFull, Sources, Subscribe};
 
 use super::lookup_node::{LookupNode, members, org, refused};
-use crate::common::{Fact, Node, at, items, realm, signer};
+use crate::common::{Fact, Node, at, base_config, items, lagging, realm, signer};
 
 fn node(request: Subscribe) -> LookupNode {
-    let config = ClientConfig::new(signer(1)).lookups_per_window(4096);
+    let config = base_config(signer(1)).lookups_per_window(4096);
     let node = Node::with(config, 1, request);
     let mut node = LookupNode { node };
     node.later(1);
@@ -69,7 +69,7 @@ fn a_forgery_neither_names_a_publisher_nor_takes_its_place() {
 
 #[test]
 fn a_cached_refusal_names_its_publisher_at_the_next_verified_fact() {
-    let mut node = node(Subscribe::new(realm(), "**", Sources::Members).reading());
+    let mut node = node(lagging(realm(), "**", Sources::Members).reading());
     // The refusal answers a refresh, for which no fact waits.
     let publisher = node.publisher(10);
     node.admit(10, 1);

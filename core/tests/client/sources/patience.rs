@@ -2,13 +2,13 @@
 
 use tidings::inbound::verdicts::SourceAnswer;
 use tidings::wire::Positions;
-use tidings::{ClientConfig, ClientLimits, Item, Notice, OnFull, Subscribe};
+use tidings::{ClientLimits, Item, Notice, OnFull, Subscribe};
 
 use super::lookup_node::{LookupNode, admitted, members, refused, until};
-use crate::common::{Node, at, items, secs, signer};
+use crate::common::{Node, at, base_config, items, secs, signer};
 
 fn node(request: Subscribe) -> LookupNode {
-    let config = ClientConfig::new(signer(1));
+    let config = base_config(signer(1));
     let config = config.held_per_key(64).lookups_per_window(64);
     LookupNode {
         node: Node::with(config, 1, request),
@@ -83,7 +83,7 @@ fn publishers_beyond_the_rate_of_lookups_wait_for_later_windows() {
 fn with_full_cache() -> LookupNode {
     let mut limits = ClientLimits::default();
     limits.sources.max_publishers = 8;
-    let config = ClientConfig::new(signer(1)).limits(limits);
+    let config = base_config(signer(1)).limits(limits);
     let request = members().on_full(OnFull::Pause);
     let node = Node::with(config.lookups_per_window(4096), 1, request);
     let mut node = LookupNode { node };

@@ -2,17 +2,17 @@
 
 use tidings::code::{DropReason, ObjectFault, SourceRefusal};
 use tidings::inbound::verdicts::{SourceAnswer, SourceLimits};
-use tidings::{ClientConfig, ClientLimits, Now, Refusal, Source, Sources, Subscribe};
+use tidings::{ClientLimits, Now, Refusal, Source, Sources};
 
 use super::lookup_node::{LookupNode, admitted, members, org, refused, until};
-use crate::common::{Fact, TOPIC, at, client, id_of, realm, signer};
+use crate::common::{Fact, TOPIC, at, base_config, client, id_of, lagging, realm, signer};
 
 #[test]
 fn sources_are_required_and_name_somebody() {
     // `Subscribe::new` requires the sources, so they cannot be omitted.
-    let mut client = client(ClientConfig::new(signer(1)));
+    let mut client = client(base_config(signer(1)));
     let mut refusal = |sources| {
-        let request = Subscribe::new(realm(), TOPIC, sources);
+        let request = lagging(realm(), TOPIC, sources);
         client
             .subscribe(at(0), request)
             .err()
@@ -35,10 +35,10 @@ fn nodes_and_open_look_nobody_up_members_and_organisations_do() {
     let mut reader = LookupNode::new();
     let publisher = reader.publisher(7);
     let nodes = Sources::Nodes(vec![publisher]);
-    let listed = reader.subscribe(Subscribe::new(realm(), TOPIC, nodes));
+    let listed = reader.subscribe(lagging(realm(), TOPIC, nodes));
     let nobody = Sources::Nodes(vec![id_of(&signer(8))]);
-    let unlisted = reader.subscribe(Subscribe::new(realm(), TOPIC, nobody));
-    let open = reader.subscribe(Subscribe::new(realm(), TOPIC, Sources::Open));
+    let unlisted = reader.subscribe(lagging(realm(), TOPIC, nobody));
+    let open = reader.subscribe(lagging(realm(), TOPIC, Sources::Open));
     let acme = reader.subscribe(org("acme"));
     reader.fact(0, 1);
     assert_eq!(reader.words_of(listed), ["1"]);
@@ -110,7 +110,7 @@ fn a_verdict_is_shared_by_the_subscriptions_with_that_realm_and_source() {
     reader.node.time(at(300));
     assert_eq!(reader.words_of(late), ["2"]);
     // Another realm needs its own verdict.
-    let elsewhere = Subscribe::new(
+    let elsewhere = lagging(
         tidings::RealmId::of_name("elsewhere"),
         TOPIC,
         Sources::Members,
@@ -312,7 +312,7 @@ fn invalid_lookup_settings_are_refused_at_construction() {
     let fault = |change: fn(&mut SourceLimits)| {
         let mut limits = ClientLimits::default();
         change(&mut limits.sources);
-        let built = ClientConfig::new(signer(1)).limits(limits).build();
+        let built = base_config(signer(1)).limits(limits).build();
         built.err().map(|error| error.setting)
     };
     assert_eq!(fault(|_| {}), None);

@@ -1,10 +1,12 @@
 //! A publication that no reader would accept is not verified.
 
 use tidings::code::{DropReason, ObjectFault, SourceRefusal};
-use tidings::{ClientConfig, Sources, Subscribe, Verification};
+use tidings::{Sources, Verification};
 
 use super::lookup_node::{LookupNode, admitted, members, refused, until};
-use crate::common::{Fact, Node, TOPIC, asked as signatures, at, realm, signer};
+use crate::common::{
+    Fact, Node, TOPIC, asked as signatures, at, base_config, lagging, realm, signer,
+};
 
 /// A fact in this publisher's name with an invalid signature.
 fn forged(by: u64, fact: Fact<'_>) -> Vec<u8> {
@@ -49,7 +51,7 @@ fn a_stranger_is_not_verified_while_no_lookup_is_left_for_it() {
 
 #[test]
 fn its_signature_is_not_asked_about_either() {
-    let config = ClientConfig::new(signer(1)).verification(Verification::Asked);
+    let config = base_config(signer(1)).verification(Verification::Asked);
     let mut node = Node::with(config, 1, members());
     for by in 100..116 {
         node.object(at(0), 0, &Fact::numbered(1).sign(&signer(by)));
@@ -108,7 +110,7 @@ fn an_expired_fact_of_an_unknown_publisher_is_reported_unverified() {
 #[test]
 fn a_fact_is_verified_if_any_reader_may_accept_it() {
     let mut reader = spent();
-    let open = reader.subscribe(Subscribe::new(realm(), TOPIC, Sources::Open));
+    let open = reader.subscribe(lagging(realm(), TOPIC, Sources::Open));
     reader
         .node
         .object(at(1), 0, &forged(200, Fact::numbered(1)));

@@ -3,9 +3,9 @@
 use tidings::call::{Call, CallError, CallId, CallKey, Message, ServiceId, Suite};
 use tidings::sim::FAKE_PROFILE;
 use tidings::wire::{self, Body, Draft, Frame, Phase, Publication, capability};
-use tidings::{Client, ClientConfig, RealmId, StationRef};
+use tidings::{Client, RealmId, StationRef};
 
-use crate::common::{Far, at, client, id_of, realm, signer};
+use crate::common::{Far, at, base_config, client, id_of, realm, signer};
 
 struct End {
     client: Client,
@@ -14,7 +14,7 @@ struct End {
 
 impl End {
     fn new(key: u64, capabilities: u64) -> Self {
-        let mut client = client(ClientConfig::new(signer(key)).station(None));
+        let mut client = client(base_config(signer(key)).station(None));
         let station = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |settings| {
             settings.capabilities = capabilities;
         });

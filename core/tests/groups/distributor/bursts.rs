@@ -1,17 +1,17 @@
 //! Bursts that arrive before their key or their verdict.
 
 use tidings::sim::Deployment;
-use tidings::{Delivery, OnFull, Sources, Subscribe};
+use tidings::{Delivery, OnFull, Sources};
 
 use super::{DISTRIBUTOR, Member, PREFIX, READER, WRITER, site};
-use crate::common::secs;
+use crate::common::{lagging, secs};
 
 /// More than a default queue and a default lane hold together.
 const BURST: u64 = 2200;
 
 fn reader(site: &mut Deployment, sources: Sources, on_full: OnFull) -> Member {
     let (node, group) = (READER, site.join(READER, PREFIX));
-    let request = Subscribe::new(Deployment::realm(), format!("{PREFIX}/a"), sources);
+    let request = lagging(Deployment::realm(), format!("{PREFIX}/a"), sources);
     let request = request.group(group).on_full(on_full);
     let stream = site
         .with(node, |client, now| client.subscribe(now, request))

@@ -6,7 +6,7 @@ use tidings::internal::node::KeyWait;
 use tidings::{Endpoint, Entropy, Group};
 
 use super::*;
-use crate::common::{at, secs};
+use crate::common::{at, lagging, secs};
 
 const HOUR: i64 = 3_600_000;
 
@@ -70,7 +70,7 @@ fn a_delayed_reader_names_its_lost_link() {
     site.run_ms(100);
     site.kill(DISTRIBUTOR);
     site.join(READER, PREFIX);
-    let request = Subscribe::new(Deployment::realm(), format!("{PREFIX}/*"), Sources::Open);
+    let request = lagging(Deployment::realm(), format!("{PREFIX}/*"), Sources::Open);
     let stream = site.with(READER, |it, now| it.subscribe(now, request.reading()));
     let stream = stream.unwrap();
     site.run_ms(100);

@@ -3,14 +3,14 @@
 mod failover;
 mod thefts;
 
-use tidings::OnFull;
 use tidings::wire::Positions;
+use tidings::{OnFull, Subscribe};
 
 use super::*;
-use crate::common::words;
+use crate::common::{lagging, words};
 
 fn request() -> Subscribe {
-    Subscribe::new(Deployment::realm(), format!("{PREFIX}/*"), Sources::Members)
+    lagging(Deployment::realm(), format!("{PREFIX}/*"), Sources::Members)
 }
 
 fn subscribe(site: &mut Deployment, request: Subscribe) -> SubscriptionId {

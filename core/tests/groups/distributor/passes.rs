@@ -10,9 +10,10 @@ use tidings::distributor::{DistributorConfig, DistributorSecret};
 use tidings::pass::{PassDraft, segment};
 use tidings::record::{Inviter, Query, Record, Statement, TermDraft};
 use tidings::sim::Deployment;
-use tidings::{Admission, Duration, Item, Sources, Subscribe, topic};
+use tidings::{Admission, Duration, Item, Sources, topic};
 
 use super::{DISTRIBUTOR, MINUTE, Member, PREFIX, WRITER};
+use crate::common::lagging;
 
 const SITE: u64 = 10;
 const PAGE: u64 = 11;
@@ -79,7 +80,7 @@ fn token(site: &Deployment, draft: &PassDraft) -> Vec<u8> {
 /// Joins the group with this pass, and subscribes.
 fn open_page(site: &mut Deployment, pass: &PassDraft) -> Member {
     let group = site.join_with(PAGE, PREFIX, token(site, pass));
-    let request = Subscribe::new(Deployment::realm(), format!("{PREFIX}/*"), Sources::Members);
+    let request = lagging(Deployment::realm(), format!("{PREFIX}/*"), Sources::Members);
     let stream = site.with(PAGE, |client, now| {
         client.subscribe(now, request.group(group))
     });

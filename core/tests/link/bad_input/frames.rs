@@ -1,12 +1,12 @@
 //! Frames that break WIRE.md.
 
 use tidings::wire::{Frame, Opener};
-use tidings::{ClientConfig, Intake, LinkError, StationConfig};
+use tidings::{Intake, LinkError, StationConfig};
 
 use super::{
     Honest, HonestClient, HonestStation, Json, bytes, counter, ended, goodbye, read, text,
 };
-use crate::common::{Far, at, closed, signer};
+use crate::common::{Far, at, base_config, closed, signer};
 
 /// Opens a new link and advances its handshake to `phase`.
 fn at_phase(honest: &mut dyn Honest, phase: &str) -> Far {
@@ -88,7 +88,7 @@ fn every_malformed_frame_ends_its_own_link_at_a_client() {
     for entry in malformed() {
         let phase = text(&entry, "phase");
         if ["challenge", "hello", "open"].contains(&phase) {
-            let mut client = HonestClient::new(ClientConfig::new(signer(1)));
+            let mut client = HonestClient::new(base_config(signer(1)));
             refuses(&mut client, &entry, phase);
             run += 1;
         }
@@ -105,7 +105,7 @@ fn unknown_types_are_ignored_and_counted() {
     entries.retain(|entry| entry["expect"]["known"] == false || is_unchecked(entry));
     assert!(entries.len() >= 12, "the family shrank");
     let mut station = HonestStation::new(StationConfig::new(signer(1)));
-    let mut client = HonestClient::new(ClientConfig::new(signer(1)));
+    let mut client = HonestClient::new(base_config(signer(1)));
     let mut at_station = at_phase(&mut station, "open");
     let mut at_client = at_phase(&mut client, "open");
     for (n, entry) in entries.iter().enumerate() {
@@ -144,9 +144,7 @@ fn a_length_too_great_ends_its_link_from_four_bytes() {
         let mut station = HonestStation::new(station.limits(limits));
         let mut limits = tidings::ClientLimits::default();
         limits.held_bytes = 128 << 20;
-        let client = ClientConfig::new(signer(1))
-            .max_frame(max_frame)
-            .limits(limits);
+        let client = base_config(signer(1)).max_frame(max_frame).limits(limits);
         let mut client = HonestClient::new(client);
         let machines: [&mut dyn Honest; 2] = [&mut station, &mut client];
         for (honest, before) in machines.into_iter().zip(["opener", "challenge"]) {
@@ -184,7 +182,7 @@ fn frames_of_the_other_side_are_unexpected() {
         "interest",
         "interest_wanted",
     ] {
-        let mut client = HonestClient::new(ClientConfig::new(signer(1)));
+        let mut client = HonestClient::new(base_config(signer(1)));
         let mut far = at_phase(&mut client, "open");
         let error = LinkError::UnexpectedFrame;
         assert_eq!(

@@ -2,12 +2,12 @@
 
 use tidings::code::{ObjectFault, OutcomeCode, SkipReason};
 use tidings::wire::{Frame, Progress, Published, Skipped};
-use tidings::{
-    ClientConfig, Intake, LinkError, Publish, Sources, StationConfig, StationRef, Subscribe,
-};
+use tidings::{Intake, LinkError, Publish, Sources, StationConfig, StationRef};
 
 use super::{Honest, HonestClient, HonestStation, counter, ended, goodbye};
-use crate::common::{Fact, Far, TOPIC, at, closed, items, realm, signer, words};
+use crate::common::{
+    Fact, Far, TOPIC, at, base_config, closed, items, lagging, realm, signer, words,
+};
 
 #[test]
 fn an_id_reused_ends_the_link() {
@@ -81,7 +81,7 @@ fn an_unknown_id_ends_the_link() {
         Frame::Skipped(skipped),
     ];
     for frame in frames {
-        let mut client = HonestClient::new(ClientConfig::new(signer(1)));
+        let mut client = HonestClient::new(base_config(signer(1)));
         let mut far = client.stranger(at(0));
         far.shake_hands(&mut client.client, at(0));
         assert_eq!(far.types(&mut client.client, at(0)), ["subscribe 1"]);
@@ -96,7 +96,7 @@ fn an_unknown_id_ends_the_link() {
 fn frames_for_an_unaccepted_subscription_are_counted_and_ignored() {
     let mut client = common_client();
     let mut far = Far::answer(&mut client, at(0), signer(100), StationRef(0));
-    let request = Subscribe::new(realm(), TOPIC, Sources::Open);
+    let request = lagging(realm(), TOPIC, Sources::Open);
     let stream = client.subscribe(at(0), request).expect("accepted here");
     assert_eq!(far.types(&mut client, at(0)), ["subscribe 1"]);
     let progress = Frame::Progress(Progress {
@@ -149,7 +149,7 @@ fn a_second_answer_is_counted_and_changes_nothing() {
     assert_eq!(settled, [(ticket, routed)], "settled once, by the first");
     assert_eq!(counter(&client.status().counters, "unasked_frames"), 1);
 
-    let request = Subscribe::new(realm(), TOPIC, Sources::Open);
+    let request = lagging(realm(), TOPIC, Sources::Open);
     let stream = client.subscribe(at(0), request).expect("accepted here");
     assert_eq!(far.types(&mut client, at(0)), ["subscribe 2"]);
     far.accept(&mut client, at(0), 2);
@@ -166,14 +166,14 @@ fn a_second_answer_is_counted_and_changes_nothing() {
 }
 
 fn common_client() -> tidings::Client {
-    crate::common::client(ClientConfig::new(signer(1)).station(None))
+    crate::common::client(base_config(signer(1)).station(None))
 }
 
 #[test]
 fn events_before_acceptance_are_ignored() {
     let mut client = common_client();
     let mut far = Far::answer(&mut client, at(0), signer(100), StationRef(0));
-    let request = Subscribe::new(realm(), TOPIC, Sources::Open);
+    let request = lagging(realm(), TOPIC, Sources::Open);
     let stream = client.subscribe(at(0), request).expect("accepted here");
     let object = Fact::numbered(1).sign(&signer(7));
     assert_eq!(
@@ -195,7 +195,7 @@ fn events_before_acceptance_are_ignored() {
 fn events_after_an_unsubscribe_are_dropped_and_the_link_lives() {
     let mut client = common_client();
     let mut far = Far::answer(&mut client, at(0), signer(100), StationRef(0));
-    let request = Subscribe::new(realm(), TOPIC, Sources::Open);
+    let request = lagging(realm(), TOPIC, Sources::Open);
     let stream = client.subscribe(at(0), request).expect("accepted here");
     far.accept(&mut client, at(0), 1);
     client.unsubscribe(at(1), stream).expect("it lives");
@@ -215,7 +215,7 @@ fn unmatched_publications_are_not_looked_up_by_hash() {
     let mut far = Far::answer(&mut client, at(0), signer(100), StationRef(0));
     let mut streams = Vec::new();
     for (id, topic) in [(1, TOPIC), (2, "weather/other")] {
-        let request = Subscribe::new(realm(), topic, Sources::Open);
+        let request = lagging(realm(), topic, Sources::Open);
         streams.push(client.subscribe(at(0), request).expect("accepted here"));
         far.accept(&mut client, at(0), id);
     }

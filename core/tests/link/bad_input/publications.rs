@@ -4,13 +4,10 @@ use std::collections::BTreeMap;
 
 use tidings::code::ObjectFault;
 use tidings::crypto::SecretKey;
-use tidings::{
-    ClientConfig, Instant, Intake, Now, RealmId, Sources, StationConfig, StationRef, Subscribe,
-    WallMs,
-};
+use tidings::{Instant, Intake, Now, RealmId, Sources, StationConfig, StationRef, WallMs};
 
 use super::{Json, bytes, read, text};
-use crate::common::{self, EPOCH, Far, at, closed, items};
+use crate::common::{self, EPOCH, Far, at, base_config, closed, items, lagging};
 
 fn bad() -> Vec<Json> {
     let mut entries = read("publications");
@@ -75,11 +72,11 @@ fn counted(
 
 #[test]
 fn every_bad_publication_is_dropped_alone_at_a_client() {
-    let config = ClientConfig::new(SecretKey::from_seed([3; 32])).station(None);
+    let config = base_config(SecretKey::from_seed([3; 32])).station(None);
     let mut client = common::client(config);
     let station = SecretKey::from_seed([4; 32]);
     let mut far = Far::answer(&mut client, at(0), station, StationRef(0));
-    let request = Subscribe::new(realm(), "**", Sources::Open);
+    let request = lagging(realm(), "**", Sources::Open);
     let stream = client.subscribe(at(0), request).expect("accepted here");
     far.accept(&mut client, at(0), 1);
     let mut counts = BTreeMap::new();

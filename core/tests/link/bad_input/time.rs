@@ -1,17 +1,17 @@
 //! Links that take too long.
 
 use tidings::code::CloseReason;
-use tidings::{ClientConfig, Intake, LinkError, StationConfig};
+use tidings::{Intake, LinkError, StationConfig};
 
 use super::{Honest, HonestClient, HonestStation, goodbye};
-use crate::common::{Far, at, closed, move_to, signer};
+use crate::common::{Far, at, base_config, closed, move_to, signer};
 
 /// Runs `check` on a new link of a client and of a station.
 fn both(check: impl Fn(&mut dyn Honest, Far)) {
     let mut station = HonestStation::new(StationConfig::new(signer(1)));
     let far = station.stranger(at(0));
     check(&mut station, far);
-    let mut client = HonestClient::new(ClientConfig::new(signer(1)));
+    let mut client = HonestClient::new(base_config(signer(1)));
     let far = client.stranger(at(0));
     check(&mut client, far);
 }

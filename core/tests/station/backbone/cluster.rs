@@ -1,11 +1,11 @@
 //! Three stations on one log, with real clients.
 
 use tidings::sim::{ExternalLog, LogDriver, Net};
-use tidings::{ClientConfig, Item, StationConfig, Subscribe, SubscriptionId};
+use tidings::{Item, StationConfig, Subscribe, SubscriptionId};
 
 use super::config;
 use crate::common::pubsub::publish;
-use crate::common::{ms, open, realm, signer};
+use crate::common::{base_config, ms, open, realm, signer};
 
 pub(super) const PUBLISHER: usize = 0;
 
@@ -32,7 +32,7 @@ impl BackboneCluster {
             net.station(change(config(key)));
             Some(LogDriver::default())
         });
-        net.client(ClientConfig::new(signer(1)), publish_at);
+        net.client(base_config(signer(1)), publish_at);
         Self {
             net,
             log: ExternalLog::new(realm(), seed),
@@ -62,7 +62,7 @@ impl BackboneCluster {
         stations: &[usize],
         request: Subscribe,
     ) -> (usize, SubscriptionId) {
-        let client = self.net.client(ClientConfig::new(signer(2)), stations);
+        let client = self.net.client(base_config(signer(2)), stations);
         let now = self.net.now();
         let stream = self.net.at(client).subscribe(now, request).unwrap();
         self.run(2000);

@@ -11,7 +11,7 @@ use tidings::{
 };
 
 use super::store::Store;
-use crate::common::{TOPIC, at, counter, id_of, items, realm, signer, words};
+use crate::common::{TOPIC, at, base_config, counter, id_of, items, lagging, realm, signer, words};
 
 /// A node and one of its subscriptions.
 pub(crate) type Reader = (usize, SubscriptionId);
@@ -160,7 +160,7 @@ impl MeshNet {
         adjust: impl FnOnce(ClientConfig) -> ClientConfig,
     ) -> usize {
         let host = self.stations.count + self.nodes;
-        let config = adjust(ClientConfig::new(signer(host as u64))).batches(self.batches);
+        let config = adjust(base_config(signer(host as u64))).batches(self.batches);
         self.nodes = self.net().client(config, stations) + 1;
         self.run(0);
         host
@@ -171,7 +171,7 @@ impl MeshNet {
     }
 
     pub(crate) fn subscribe(&mut self, host: usize, filter: &str) -> Reader {
-        self.request(host, Subscribe::new(realm(), filter, Sources::Open))
+        self.request(host, lagging(realm(), filter, Sources::Open))
     }
 
     pub(crate) fn request(&mut self, host: usize, request: Subscribe) -> Reader {

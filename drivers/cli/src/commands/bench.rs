@@ -9,7 +9,7 @@ pub(super) mod args;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidings::{Item, OnFull, Publish, Sources, Subscribe};
+use tidings::{Item, Publish, Sources, Subscribe};
 use tidings_common::internal::Extras;
 use tidings_tokio::{Node, StationServer, Subscription};
 use tokio::time::{Instant, interval, timeout};
@@ -118,8 +118,7 @@ async fn station(tls: bool) -> Result<StationServer, Failure> {
 }
 
 fn subscribe(node: &Node, args: &NodeArgs, sources: Sources) -> Result<Subscription, Failure> {
-    let request = Subscribe::new(realm::select(args.realm.as_deref(), TOPIC)?, TOPIC, sources)
-        .on_full(OnFull::Pause);
+    let request = Subscribe::new(realm::select(args.realm.as_deref(), TOPIC)?, TOPIC, sources);
     node.subscribe(request).map_err(|refused| {
         Failure::usage(format!("cannot subscribe to {TOPIC}: {refused}. try again"))
     })

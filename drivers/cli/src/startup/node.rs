@@ -61,7 +61,7 @@ fn settings(config: NodeConfig, extras: Extras) -> Result<NodeSettings, Failure>
     settings.map_err(|error| Failure::usage(error.to_string()))
 }
 
-/// Starts a node at the lower level, which joins no group, does not resend and writes no file.
+/// Starts a node that fetches no group keys and writes no file.
 pub(crate) fn start(args: &NodeArgs) -> Result<Node, Failure> {
     start_with(args.merged().subscriber()?)
 }

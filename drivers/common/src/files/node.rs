@@ -10,7 +10,7 @@ use tidings::crypto::SecretKey;
 use tidings::{ClientConfig, ClientLimits, Group, KeyId, NodeId, RealmId, topic};
 use tidings_json::Invitation;
 use tidings_tls::NodeKey;
-use tidings_tls::internal::{ORDER_TIMEOUT, RESEND_FOR};
+use tidings_tls::internal::RESEND_FOR;
 
 use super::grants::GrantSource;
 use super::group_keys::load_group_keys;
@@ -36,7 +36,7 @@ fn check_tally(every: Duration) -> Result<(), &'static str> {
 ///
 /// `tidings config example` lists its keys and their defaults. A program may change the fields
 /// before it passes the value to `Node::open`. [`publisher`](Self::publisher) and
-/// [`subscriber`](Self::subscriber) give the settings for the lower level.
+/// [`subscriber`](Self::subscriber) give the settings for `Node::start`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct NodeConfig {
@@ -111,7 +111,7 @@ impl Default for NodeConfig {
 }
 
 impl NodeConfig {
-    /// How long a [`publisher`](Self::publisher) resends: 5 minutes.
+    /// How long a node resends by default: 5 minutes.
     pub const RESEND_FOR: Duration = RESEND_FOR;
 
     /// Reads `[node]` and checks the files that it names. Paths start at the file's folder. A
@@ -313,10 +313,8 @@ impl NodeConfig {
             self.lookups_per_window,
             ClientConfig::lookups_per_window,
         );
-        config
-            .order_timeout(self.order_timeout.unwrap_or(ORDER_TIMEOUT))
-            .retry_promptly()
-            .limits(self.limits.clone())
+        config = set(config, self.order_timeout, ClientConfig::order_timeout);
+        config.limits(self.limits.clone())
     }
 }
 

@@ -6,6 +6,7 @@ use tidings::code::PublishRefusal;
 use tidings::{ClientConfig, ClientLimits, Outcome, Publish, PublisherId, Refusal, Ticket};
 
 use crate::entry::{START, at, key};
+use crate::peer;
 use crate::publish_rig::{Rig, TOPIC, Written, realm, request};
 
 impl Rig {
@@ -49,7 +50,7 @@ fn refused() -> Outcome {
 }
 
 fn config() -> ClientConfig {
-    ClientConfig::new(key(1))
+    peer::config(key(1))
 }
 
 fn limited(change: impl FnOnce(&mut ClientLimits)) -> ClientConfig {

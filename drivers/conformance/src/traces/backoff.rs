@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use tidings::code::{CloseReason, HandshakeRefusal};
 use tidings::wire::{Frame, Goodbye};
-use tidings::{Action, Client, ClientConfig, LinkState, Now, StationRef};
+use tidings::{Action, Client, LinkState, Now, StationRef};
 
 use crate::entry::{Fields, Result, at, ensure, key, millis};
 use crate::peer::{self, Peer, advance};
@@ -14,7 +14,7 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     let station: u8 = config.int("station")?;
     ensure!(station < 2, "`station` must be 0 or 1");
     let (mut now, mut longest) = (at(0), 0);
-    let mut client = peer::client(ClientConfig::new(key(1)), 2, config.array("seed")?, now)?;
+    let mut client = peer::client(peer::config(key(1)), 2, config.array("seed")?, now)?;
     Peer::station(&mut client, now, 1 - station)?;
     entry.each_step(|step| {
         let ended = attempt(&mut client, now, station, step)?;

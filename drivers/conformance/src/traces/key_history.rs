@@ -12,13 +12,11 @@ use tidings::grant::Grant;
 use tidings::keyring::KeySelector;
 use tidings::wire::Publication;
 use tidings::wire::capability::CALLS;
-use tidings::{
-    Duration, Group, GroupId, Instant, Item, Notice, Now, RealmId, Sources, Start, Subscribe,
-    WallMs,
-};
+use tidings::{Duration, Group, GroupId, Instant, Item, Notice, Now, RealmId, Start, WallMs};
 
 use super::party::Party;
 use crate::entry::{Fields, Result, hex, refused, unknown};
+use crate::peer;
 
 /// More rounds than a call needs. Each takes a microsecond.
 const ROUNDS: usize = 16;
@@ -48,7 +46,7 @@ fn read_fact(entry: &Value, now: Now) -> Result<Value> {
     rig.settle(entry)?;
     let status = rig.member.client.group(group).ok_or("the group is gone")?;
 
-    let request = Subscribe::new(realm, topic, Sources::Open).group(group);
+    let request = peer::lagging(realm, topic).group(group);
     let request = request.history(Start::Oldest);
     let subscription = rig.member.client.subscribe(rig.now, request)?;
     rig.settle(entry)?;

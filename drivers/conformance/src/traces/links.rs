@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use tidings::pump::Machine;
 use tidings::wire::Frame;
-use tidings::{Client, ClientConfig, Now, Sources, StationConfig, Subscribe, SubscriptionId};
+use tidings::{Client, Now, StationConfig, SubscriptionId};
 
 use crate::entry::{Error, Fields, Result, at, ensure, key, refused, unknown};
 use crate::peer::{self, Peer, advance, decode, framed};
@@ -20,7 +20,7 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     let mut now = at(0);
     let mut station = peer::station(StationConfig::new(key(3)), 0)?;
     let mut to_station = Peer::node(&mut station, now, &key(1), 0)?;
-    let mut client = peer::client(ClientConfig::new(key(1)), 1, [3; 32], now)?;
+    let mut client = peer::client(peer::config(key(1)), 1, [3; 32], now)?;
     let mut to_client = Peer::station(&mut client, now, 0)?;
     let steps = entry.list("steps")?;
     let makes_requests = steps.iter().any(|step| step["from"] == "self");
@@ -104,7 +104,7 @@ impl Requests {
         let wanted = match frame {
             Frame::Subscribe(frame) => {
                 // Equal filters would share one subscription at the station.
-                let request = Subscribe::new(frame.realm, format!("t/{}", frame.id), Sources::Open);
+                let request = peer::lagging(frame.realm, format!("t/{}", frame.id));
                 let subscription = client.subscribe(now, request)?;
                 self.subscriptions.insert(frame.id, subscription);
                 frame.id

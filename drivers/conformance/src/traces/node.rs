@@ -2,7 +2,7 @@
 //! subscribes, publishes and reconnects. The runner plays the client's only station (server).
 
 use serde_json::{Value, json};
-use tidings::{ClientConfig, RealmId, Sources, Subscribe};
+use tidings::RealmId;
 
 use super::exchange::{receive, send};
 use crate::entry::{Fields, Result, at, key};
@@ -12,8 +12,8 @@ use crate::publish_rig::request;
 pub(crate) fn run(entry: &Value) -> Result<Value> {
     let config = &entry["config"];
     let (realm, filter) = (RealmId::new(config.array("realm")?), config.text("filter")?);
-    let mut client = peer::probing_client(ClientConfig::new(key(1)), 1, [3; 32], at(0))?;
-    client.subscribe(at(0), Subscribe::new(realm, filter, Sources::Open))?;
+    let mut client = peer::probing_client(peer::config(key(1)), 1, [3; 32], at(0))?;
+    client.subscribe(at(0), peer::lagging(realm, filter))?;
     let (mut station, mut frames) = (None, 0);
     entry.each_step(|step| {
         let now = step.now()?;

@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use tidings::code::PublishRefusal;
-use tidings::{ClientConfig, ClientLimits, Outcome, Refusal, Ticket};
+use tidings::{ClientLimits, Outcome, Refusal, Ticket};
 
 use crate::entry::{Fields, Result, at, ensure, key, unknown};
+use crate::peer;
 use crate::publish_rig::{Rig, request};
 
 const STEPS: &[&str] = &[
@@ -20,7 +21,7 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     let mut limits = ClientLimits::default();
     limits.publish_window = config.size("window")?;
     limits.tickets = config.size("tickets")?;
-    let client = ClientConfig::new(key(1)).replication_factor(config.size("replication")?);
+    let client = peer::config(key(1)).replication_factor(config.size("replication")?);
     let mut rig = Rig::new(client.limits(limits), 16, at(0))?;
     let mut ledger = Ledger::default();
     entry.each_step(|step| {

@@ -36,7 +36,7 @@ impl Party {
         capabilities: u64,
         adjust: impl FnOnce(ClientConfig) -> ClientConfig,
     ) -> Result<Self> {
-        let config = adjust(ClientConfig::new(key(seed))).batches(Batches::Accept);
+        let config = adjust(peer::config(key(seed))).batches(Batches::Accept);
         let mut client = peer::client(config, 1, [seed; 32], now)?;
         let capabilities = capabilities | BATCH | CREDIT | HISTORY;
         let link = Peer::answer(&mut client, now, 0, capabilities, None)?;

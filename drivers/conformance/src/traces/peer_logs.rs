@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tidings::pump::Machine;
 use tidings::store::{MemoryStore, Retention};
 use tidings::wire::{Frame, Role};
-use tidings::{Batches, ClientConfig, Item, Notice, Now, Sources, Start, StationConfig, Subscribe};
+use tidings::{Batches, Item, Notice, Now, Start, StationConfig};
 
 use super::paced::{realm, settle};
 use crate::entry::{Fields, Result, at, key, millis, unknown};
@@ -85,13 +85,13 @@ fn list(to: &str, frame: &Frame<'_>) -> Result<Option<Value>> {
 pub(crate) fn reader(entry: &Value) -> Result<Value> {
     let (config, now) = (&entry["config"], at(0));
     let (stations, capabilities) = (config.int("stations")?, config.int("capabilities")?);
-    let settings = ClientConfig::new(key(9)).batches(Batches::Accept);
+    let settings = peer::config(key(9)).batches(Batches::Accept);
     let mut client = peer::client(settings, stations, [9; 32], now)?;
     let mut links = Vec::new();
     for index in 0..stations {
         links.push(Peer::in_mesh(&mut client, now, index, capabilities)?);
     }
-    let mut request = Subscribe::new(realm(), "**", Sources::Open);
+    let mut request = peer::lagging(realm(), "**");
     if config.has("history") {
         request = request.reading().history(match config.text("history")? {
             "now" => Start::Now,

@@ -14,8 +14,8 @@ use tidings::wire::{
     Body, Draft, Event, Frame, Position, Positions, Progress, ResumeOutcome, Subscribed, Via,
 };
 use tidings::{
-    Action, Answer, Batches, Client, ClientConfig, ClientLimits, Duration, Group, Item, KeyPeriods,
-    Notice, Now, RealmId, RunId, Sources, Start, Subscribe, SubscriptionId, WallMs,
+    Action, Answer, Batches, Client, ClientLimits, Duration, Group, Item, KeyPeriods, Notice, Now,
+    RealmId, RunId, Start, SubscriptionId, WallMs,
 };
 
 use crate::entry::{Fields, Result, at, ensure, key, millis, seed_of, unknown};
@@ -62,10 +62,10 @@ impl<'a> Rig<'a> {
         let (now, realm) = (at(0), RealmId::new(config.array("realm")?));
         let mut limits = ClientLimits::default();
         limits.resting_lanes = config.size("room")?;
-        let settings = ClientConfig::new(key(9)).batches(Batches::Accept);
+        let settings = peer::config(key(9)).batches(Batches::Accept);
         let mut client = peer::client(settings.limits(limits), 1, [9; 32], now)?;
         let link = Peer::answer(&mut client, now, 0, BATCH | CREDIT | HISTORY, None)?;
-        let mut request = Subscribe::new(realm, config.text("topic")?, Sources::Open).committing();
+        let mut request = peer::lagging(realm, config.text("topic")?).committing();
         if config.has("position") {
             request = request.resume_from(&config.bytes("position")?)?;
         }

@@ -7,7 +7,7 @@ use tidings::pump::Machine;
 use tidings::wire::capability::SLOW_LINKS;
 use tidings::wire::cbor::Writer;
 use tidings::wire::{DEFAULT_MAX_FRAME, Frame, PREFIX};
-use tidings::{ClientConfig, Duration, Publish, RealmId, StationConfig};
+use tidings::{Duration, Publish, RealmId, StationConfig};
 
 use crate::entry::{Fields, Result, at, ensure, key, millis};
 use crate::peer::{self, Peer, advance, framed};
@@ -30,7 +30,7 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
         })?;
         return Ok(json!({ "up": far.is_up }));
     }
-    let config = ClientConfig::new(key(1)).probe_every(every);
+    let config = peer::config(key(1)).probe_every(every);
     let mut client = peer::probing_client(config, 1, [3; 32], at(0))?;
     let mut far = FarEnd::new(Peer::answer(&mut client, at(0), 0, capabilities, None)?);
     entry.each_step(|step| {

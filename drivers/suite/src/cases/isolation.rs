@@ -5,18 +5,20 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use tidings::Notice;
+use tidings::{Notice, OnFull};
 
 use super::stations::rest;
 use crate::Driver;
 use crate::kit::{Kit, TIMEOUT, host, numbered, open};
 
-/// An unread subscription lags, while others on any node receive everything.
+/// An unread subscription pauses or lags, while others on any node receive everything.
 pub fn a_reader_that_never_reads_changes_nothing_for_another<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
     let (reader, writer) = (kit.node(2, &[&station]), kit.node(3, &[&station]));
     let mut lazy = kit.subscribe(&reader, open("lazy/reader").queue_capacity(16), 1);
+    let lagging = open("lazy/reader").on_full(OnFull::Lag);
+    let mut lagging = kit.subscribe(&reader, lagging.queue_capacity(16), 1);
     let mut busy = kit.subscribe(&reader, open("lazy/reader"), 1);
     let other = kit.node(4, &[&station]);
     let mut elsewhere = kit.subscribe(&other, open("lazy/reader"), 1);
@@ -25,8 +27,9 @@ pub fn a_reader_that_never_reads_changes_nothing_for_another<D: Driver>(driver: 
         kit.numbers(&mut busy, n, n + 1);
     }
     kit.numbers(&mut elsewhere, 0, 500);
-    // The notices count every fact that the idle reader missed.
-    let (heard, notices) = rest(&kit, &mut lazy);
+    kit.numbers(&mut lazy, 0, 500);
+    // The notices count every fact that the lagging reader missed.
+    let (heard, notices) = rest(&kit, &mut lagging);
     let missed: u64 = notices
         .iter()
         .map(|notice| match notice {

@@ -29,7 +29,7 @@ pub(super) const LAG_ADVICE: &str =
 /// so neither a backlog nor an outage fails a fact.
 ///
 /// No checkpoint passes a [`Notice::Lagged`] of the subscription. After one, the feed still
-/// forwards facts, but its position stays. [`tidings::OnFull::Pause`] prevents the lag.
+/// forwards facts, but its position stays. The default, [`tidings::OnFull::Pause`], prevents lag.
 ///
 /// The feed reads at most `max_in_flight` facts ahead, and the subscription's own queue then fills.
 /// The subscription gives no checkpoint while received facts wait outside that full queue, so a

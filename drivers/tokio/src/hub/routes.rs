@@ -77,7 +77,7 @@ impl Routes {
     /// [`CheckpointFile::resume`](crate::CheckpointFile::resume).
     ///
     /// A busy route withholds credit, so its backlog waits at the station. It ends if its
-    /// subscription lags all the same. That takes a station without credit, or an explicit
+    /// subscription lags all the same. That takes a flood of notices, or another choice of
     /// [`Subscribe::on_full`].
     ///
     /// # Errors
@@ -185,9 +185,7 @@ async fn task(
             to,
             skip_failed,
         } => {
-            let request = subscribe(realm(filter)?, filter)?
-                .committing()
-                .holding_back();
+            let request = subscribe(realm(filter)?, filter)?.committing();
             let subscription = node.subscribe_and_wait(request, timeouts::STATION).await?;
             let feed = Feed::new(subscription, to.topic(), to.tracking().unwrap_or_default());
             Ok(Box::pin(run_feed(feed, *skip_failed, progress)))

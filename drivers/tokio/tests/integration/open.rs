@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidings_tokio::files::{create_key, epoch_file};
 use tidings_tokio::{
-    Accepted, Node, NodeError, NodeSettings, Reader, Sources, Start, StationServer,
+    Accepted, Node, NodeError, NodeSettings, Reader, Sources, Start, StationServer, Target,
 };
 use tokio::time::{sleep, timeout};
 
@@ -255,6 +255,43 @@ async fn a_commit_reaches_the_file_while_the_reader_lives_and_a_failure_is_retur
     eventually(&|| matches!(reader.commit(), Err(NodeError::File(_)))).await;
     fs::rename(&moved, &home).unwrap();
     reader.commit().unwrap();
+}
+
+#[test]
+fn a_builder_has_the_same_defaults_as_an_address() {
+    let address = "tcp://127.0.0.1:1";
+    let builder = Node::builder(key(2)).station(address).unwrap();
+    for target in [Target::from(builder), Target::from(address)] {
+        let settings = format!("{:?}", target.settings().unwrap());
+        for default in ["order_timeout: 2s", "resend_for: Some(300s)"] {
+            assert!(settings.contains(default), "{settings}");
+        }
+    }
+}
+
+#[cfg(feature = "log-store")]
+#[tokio::test]
+async fn a_plain_subscription_gets_every_fact_that_was_kept_while_its_reader_paused() {
+    use tidings_tokio::{LogStore, RealmId, Retention, Subscribe};
+
+    use crate::common::{fact, node, number, subscribe, up};
+
+    let (folder, realm) = (tempfile::tempdir().unwrap(), RealmId::of_name("demo"));
+    let store = LogStore::open(folder.path(), realm).unwrap();
+    let station = station().keep(store, Retention::default());
+    let station = station.start().await.unwrap();
+    let reader = up(node(2, &station)).await;
+    let mut facts = subscribe(&reader, Subscribe::new(realm, TOPIC, Sources::Open)).await;
+    let writer = Node::open(station.address()).await.unwrap();
+    for number in 0..5000 {
+        writer.submit(TOPIC, &number).await.unwrap();
+    }
+    writer.finish().await.unwrap();
+    // A reader that does not withhold credit gets 100 ms before its queue overflows.
+    sleep(Duration::from_millis(500)).await;
+    for expected in 0..5000 {
+        assert_eq!(number(&fact(&mut facts).await), expected);
+    }
 }
 
 #[cfg(feature = "log-store")]

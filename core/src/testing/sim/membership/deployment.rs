@@ -10,6 +10,7 @@ use crate::grant::{Capability, Grant, MAX_LIFE_MS};
 use crate::record::{Record, RecordDraft, Statement, Subject, key_id};
 use crate::sim::net::Processor;
 use crate::sim::{Net, ScriptedStation, fake_signer};
+use crate::testing::sim::keys::base_config;
 use crate::{
     Client, ClientConfig, Duration, Group, GroupId, NodeId, Now, RealmId, StationConfig, Token,
 };
@@ -123,7 +124,7 @@ impl Deployment {
     ) {
         let (client, stations) = self.nodes[&node].clone();
         let realm_key = key_id(&self.signer(Self::REALM_KEY));
-        let config = ClientConfig::new(self.signer(node)).trust(Self::realm(), realm_key);
+        let config = base_config(self.signer(node)).trust(Self::realm(), realm_key);
         let config = stations
             .iter()
             .fold(config, |config, _| config.station(None));

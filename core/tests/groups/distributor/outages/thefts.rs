@@ -2,14 +2,15 @@
 //! because the publisher's key may have been reported stolen meanwhile.
 
 use tidings::record::{TermDraft, key_id};
-use tidings::{ClientConfig, Group, Token, WallMs};
+use tidings::{Group, Token, WallMs};
 
 use super::*;
+use crate::common::{base_config, lagging};
 
 const SILENT: Duration = Duration::from_secs(3600);
 
 fn invited() -> Subscribe {
-    Subscribe::new(Deployment::realm(), format!("{PREFIX}/*"), Sources::Invited)
+    lagging(Deployment::realm(), format!("{PREFIX}/*"), Sources::Invited)
 }
 
 /// Gives a node a term and the group's key.
@@ -131,7 +132,7 @@ fn facts_that_have_waited_for_their_key_also_wait_for_the_rate_limit_of_lookups(
 
     // A client with this limit takes the reader's place.
     let (realm, realm_key) = (Deployment::realm(), site.signer(Deployment::REALM_KEY));
-    let config = ClientConfig::new(site.signer(READER)).lookups_per_window(1);
+    let config = base_config(site.signer(READER)).lookups_per_window(1);
     let grant = site.grant(READER).sign(&site.signer(Deployment::ORG_KEY));
     let group = Group::new(realm, PREFIX).token(Token::new(grant.unwrap()));
     site.kill(READER);
@@ -160,7 +161,7 @@ fn a_pausing_subscription_drops_the_facts_that_no_lookup_confirms_and_stays_befo
     let stream = subscribe(&mut site, request.committing());
     // This fact starts the five minutes of the verdict, which then ends during a shorter wait.
     let (realm, topic) = (Deployment::realm(), "plant/acme/unsealed");
-    let other = subscribe(&mut site, Subscribe::new(realm, topic, Sources::Invited));
+    let other = subscribe(&mut site, lagging(realm, topic, Sources::Invited));
     let unsealed = Publish::raw(realm, topic, vec![1]);
     let published = site.with(WRITER, |client, now| client.publish(now, unsealed));
     published.unwrap();

@@ -1,10 +1,10 @@
 //! How a client judges the answers of honest, stale, silent and lying stations.
 
 use tidings::code::SourceRefusal::*;
-use tidings::{OnFull, RealmId, Sources, Subscribe};
+use tidings::{OnFull, RealmId, Sources};
 
 use super::*;
-use crate::common::TOPIC;
+use crate::common::{TOPIC, lagging};
 use crate::mesh::net::Reader;
 
 /// Stations that share nothing.
@@ -13,7 +13,7 @@ fn islands(count: u64) -> MeshNet {
 }
 
 fn subscribe(mesh: &mut MeshNet, node: usize, sources: Sources) -> Reader {
-    let (now, request) = (mesh.now(), Subscribe::new(realm(), TOPIC, sources));
+    let (now, request) = (mesh.now(), lagging(realm(), TOPIC, sources));
     let subscription = mesh.client(node).subscribe(now, request).unwrap();
     mesh.run(1000);
     (node, subscription)

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 use tidings::code::ObjectFault;
-use tidings::{ClientLimits, Item, LinkState, Mode, NodeId, Notice, RealmId, Sources, Subscribe};
+use tidings::{
+    ClientLimits, Item, LinkState, Mode, NodeId, Notice, OnFull, RealmId, Sources, Subscribe,
+};
 use tidings_tokio::{Node, NodeBuilder, StationServer};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -32,6 +34,8 @@ pub(super) const SLOWED_BY: Duration = Duration::from_millis(40);
 pub(super) const WITHIN: Duration = Duration::from_secs(5);
 /// Much longer than station C is down.
 const RESEND_FOR: Duration = Duration::from_secs(60);
+/// The demo lasts only seconds, so it does not wait long for a missing day.
+const ORDER_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The running stations and nodes.
 pub(super) struct Setup {
@@ -285,6 +289,10 @@ fn builder(addresses: &[String]) -> Result<NodeBuilder, Failure> {
     for address in addresses {
         builder = builder.station(address).map_err(|error| broken(&error))?;
     }
+    // The demo shows what each outage costs, so only `resending_node` hides one.
+    let builder = builder
+        .resend_for(Duration::ZERO)
+        .order_timeout(ORDER_TIMEOUT);
     // A suspended node must not keep working on other threads.
     Ok(builder.verify_threads(0))
 }
@@ -327,6 +335,8 @@ impl Subscriber {
             Sources::Nodes(vec![publisher]),
         )
         .mode(mode)
+        // The suspended subscriber must not hold the publisher back.
+        .on_full(OnFull::Lag)
         // On a busy machine, most days can arrive at once after the restart.
         .queue_capacity(2 * days.len());
         let mut subscription = node

@@ -47,9 +47,7 @@ pub fn settings_without_files(
     config: &NodeConfig,
     key: SecretKey,
 ) -> Result<NodeSettings, AddressError> {
-    Ok(config
-        .without_files(key)?
-        .resend_for(NodeConfig::RESEND_FOR))
+    config.without_files(key)
 }
 
 /// Checks that a configuration with grants also has the two keys that it needs to use them.
@@ -76,9 +74,8 @@ impl NodeConfig {
         self.add_publishing(settings, extras.claims_epochs)
     }
 
-    /// The settings of a publisher at the lower level. Beyond those of a
-    /// [`subscriber`](Self::subscriber), it resends, records the epochs of its key, and opens
-    /// the outbox.
+    /// The settings of a publisher, for `Node::start`. Beyond those of a
+    /// [`subscriber`](Self::subscriber), it records the epochs of its key, and opens the outbox.
     ///
     /// # Errors
     /// The errors of `subscriber`, or the epoch file or the outbox cannot be used.
@@ -86,7 +83,7 @@ impl NodeConfig {
         self.add_publishing(self.subscriber()?, true)
     }
 
-    /// The settings of a subscriber at the lower level. It writes no file.
+    /// The settings of a subscriber, for `Node::start`. It writes no file.
     ///
     /// Its resolver holds the group keys and the sources. The node joins `group` and every group of
     /// the keys file, so it refuses to publish there unsealed. `join_group` returns such a group's
@@ -102,7 +99,7 @@ impl NodeConfig {
     }
 
     /// A bare client, and the clock for its calls. It has the settings of a
-    /// [`subscriber`](Self::subscriber), and resends. A driver of your own should start with
+    /// [`subscriber`](Self::subscriber). A driver of your own should start with
     /// `tidings_common::endpoint::open` instead, whose node speaks TLS and stores epochs.
     ///
     /// The driver dials `stations` by their index, and answers the questions about the files `keys`
@@ -112,7 +109,7 @@ impl NodeConfig {
     /// # Errors
     /// A file, an address or a setting cannot be used.
     pub fn client(&self) -> Result<(Client, Clock), NodeError> {
-        let parts = self.subscriber()?.resend_for(Self::RESEND_FOR).build()?;
+        let parts = self.subscriber()?.build()?;
         for ignored in self.ignored_by_client() {
             let text = format_args!(
                 "NodeConfig::client() ignores {ignored}; if the node publishes, use tidings_common::endpoint::open"
@@ -183,14 +180,13 @@ impl NodeConfig {
         Ok(settings)
     }
 
-    /// Adds resending, the outbox and the epoch file. Unless the node `claims_epochs` at its start,
+    /// Adds the outbox and the epoch file. Unless the node `claims_epochs` at its start,
     /// it leaves that file alone until it publishes.
     fn add_publishing(
         &self,
-        settings: NodeSettings,
+        mut settings: NodeSettings,
         claims_epochs: bool,
     ) -> Result<NodeSettings, FileError> {
-        let mut settings = settings.resend_for(Self::RESEND_FOR);
         settings.context.outbox = self.open_outbox(&settings)?;
         let Some((key, epochs)) = self.epoch_file()? else {
             return Ok(settings);

@@ -29,7 +29,7 @@ use crate::{NodeError, NodeSettings, StationAddress, WaitError};
 /// | The output of `tidings invite --json`, or the path of a file with it | the invitation's key, stations and group |
 /// | A station's address, such as `tcp://127.0.0.1:7400` | a fresh key, and that station |
 /// | A [`NodeConfig`] | what it says, as for a file |
-/// | [`NodeSettings`], or tokio's `NodeBuilder` | those settings. It resends for five minutes unless they set a time. |
+/// | [`NodeSettings`], or tokio's `NodeBuilder` | those settings |
 ///
 /// A text is an invitation if it starts with `{`. Otherwise it is an address if it contains `://`
 /// or ends in `:PORT`, and else a path.
@@ -82,12 +82,7 @@ impl Target {
             Kind::Config(config) => ((*config)?, Extras::default()),
             Kind::File(file) => (NodeConfig::load(file)?, Extras::default()),
             Kind::Flags(flags) => *flags,
-            Kind::Settings(settings) => {
-                return Ok(settings.configure(|config| {
-                    let config = config.retry_promptly();
-                    config.resend_by_default(NodeConfig::RESEND_FOR)
-                }));
-            }
+            Kind::Settings(settings) => return Ok(*settings),
         };
         change(&mut config);
         Ok(config.for_open(extras)?)

@@ -3,7 +3,7 @@
 use tidings::{Batches, ClientLimits, Item, Notice, Sources, Start, Subscribe};
 
 use super::*;
-use crate::common::{NOTHING, TOPIC, items, words};
+use crate::common::{NOTHING, TOPIC, items, lagging, words};
 use crate::mesh::net::Reader;
 use crate::mesh::store::Store;
 
@@ -248,10 +248,7 @@ fn a_silent_station_that_may_know_more_causes_a_reported_drop_and_no_refusal() {
     realm.issuer = realm.mesh.trusting_node(&[1]);
     realm.invite(&mut guest, MINUTE);
     let node = realm.mesh.trusting_node(&[0, 1]);
-    let reader = realm.subscribe(
-        node,
-        Subscribe::new(super::realm(), TOPIC, Sources::Invited),
-    );
+    let reader = realm.subscribe(node, lagging(super::realm(), TOPIC, Sources::Invited));
     realm.mesh.stalled.insert((1, node));
     realm.say(&guest, 3000);
     assert_eq!(realm.read(reader), ["dropped undecided_source 1"]);
@@ -286,7 +283,7 @@ fn readers_of_one_node_each_get_their_own_verdict_and_only_invited_gets_names() 
         Sources::Invited,
     ];
     // Without credit, the readers share one subscription at the station.
-    let requests = sources.map(|sources| Subscribe::new(super::realm(), TOPIC, sources));
+    let requests = sources.map(|sources| lagging(super::realm(), TOPIC, sources));
     let readers = requests.map(|request| realm.subscribe(node, request));
     // The first fact waits for the lookups, and the second finds their verdicts.
     for seq in [1, 2] {
