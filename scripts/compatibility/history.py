@@ -91,7 +91,7 @@ def check_kept_values(writer: Path, reader: Path) -> None:
     with Scene() as scene:
         write_flood(scene)
         runs = [
-            (writer, "--keep-last demo/set/*", ["a", "b"], "a1\nb1\n"),
+            (writer, "--keep-full evict --keep-last demo/set/*", ["a", "b"], "a1\nb1\n"),
             (reader, "", ["a", "c"], "b1\na2\nc2\n"),
             (writer, "", ["d"], "b1\na2\nc2\nd3\n"),
         ]
@@ -129,7 +129,7 @@ def check_quotas(writer: Path, reader: Path) -> None:
         # A quota ends at midnight UTC, so these clocks stand within the first hour after noon.
         noon = shifted_clock(f"{12 - time.gmtime().tm_hour:+}h")
         flags, heavy = f"{SMALL} --keep-quota 2MB", scene.keygen(writer, "heavy")
-        station = scene.station(writer, flags, under=noon)
+        station = scene.station(writer, f"{flags} --keep-full evict", under=noon)
         write_flood(scene)
         for arguments in ("flood --key heavy", "-m light"):
             scene.start(writer, f"pub demo/a {arguments} {station.flag}", under=noon).expect()

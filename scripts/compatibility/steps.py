@@ -29,11 +29,15 @@ class Step:
 
 
 KEEP_KEYS = Step("--keep-keys", "distributor run", "distributor run --keep-keys 70m")
+SEALED = Step("--sealed 'demo/acme/**'", "up team ", "up team --sealed demo/acme/** ")
 TERMS = Step("--terms", " --terms", "")
 WORKER = Step("--worker", "sub ", "sub --worker ")
 
-# The release's files that this version breaks on purpose, each with its step.
-BROKEN_EXAMPLES: list[tuple[str, Step]] = []
+# The release's files that need a step, because this version breaks an example on purpose.
+BROKEN_EXAMPLES = [
+    # It creates the realm for docs/python.md, where one example publishes outside the group.
+    ("drivers/python/tests/conftest.py", SEALED),
+]
 
 
 def upgrade_examples(tree: Path) -> None:

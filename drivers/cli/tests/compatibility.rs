@@ -460,8 +460,9 @@ fn a_kept_log_keeps_the_values_that_are_older_than_its_entries() {
 fn a_kept_log_remembers_that_it_refuses_when_it_is_full() {
     for (set, refuses) in [("refusing-v1", true), ("log-v2", false)] {
         let store = LogStore::open(&Files::of(set).0, RealmId::of_name("demo")).unwrap();
-        let retention = store.contents().default_retention();
-        assert_eq!(retention.refuses_when_full, refuses, "{set}");
+        let stored = store.contents().retention();
+        let has_refused = stored.is_some_and(|it| it.refuses_when_full);
+        assert_eq!(has_refused, refuses, "{set}");
     }
     assert_log("refusing-v1", "1\n2\n3\nx\n", "3\nx\n");
 }
