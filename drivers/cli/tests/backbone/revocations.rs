@@ -121,7 +121,8 @@ async fn a_revoked_member_stays_out_after_a_rollback() {
     assert!(realm.witness.is_healthy());
     realm.nats.restart(change);
     realm.assert_bob_is_out();
-    assert_eq!(realm.witness.counter("records_rewritten"), 1);
+    // The rollback has lost the tombstone and the term.
+    wait_until(|| realm.witness.counter("records_rewritten") == 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]

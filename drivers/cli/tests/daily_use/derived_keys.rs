@@ -107,7 +107,8 @@ fn an_hour_old_backup_takes_over_under_a_running_publisher() {
     let publisher = publisher.feed(numbers(0, 100));
     let _up = up(&site, "backup");
     publisher.feed(numbers(100, 200)).exits(0);
-    let opened = history(&site);
+    let replay = reader(&site, "--since start --until-now").exits(1);
+    let opened = replay.logged("(restored:").out();
     assert_eq!(opened.trim_start_matches("first\n"), numbers(0, 200));
 }
 
