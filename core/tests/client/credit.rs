@@ -202,7 +202,8 @@ fn notices_for_an_unread_subscription_end_in_a_lag_and_never_pause_the_link() {
 fn notices_pause_the_link_before_they_displace_a_fact_of_read() {
     let (is_paused, words) = flooded_with_notices(open().reading());
     assert!(is_paused);
-    assert_eq!(words[..5], ["caught_up", "1", "2", "3", "4"]);
+    let others = Vec::from_iter(words.iter().filter(|word| *word != "gap"));
+    assert_eq!(others, ["caught_up", "1", "2", "3", "4"]);
 }
 
 /// A full queue, and a gap before fact 3 that has been open for 390 ms without any input.
