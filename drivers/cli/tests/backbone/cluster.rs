@@ -21,8 +21,7 @@ const END: u64 = u32::MAX as u64;
 const FAULTS: u64 = 5;
 
 fn node(addresses: &[String]) -> Node {
-    // A station that has just rejoined can overtake the others, by far on a busy machine.
-    let builder = Node::builder(generate_key().unwrap()).order_timeout(Duration::from_secs(2));
+    let builder = Node::builder(generate_key().unwrap()).resend_for(Duration::ZERO);
     let builder = addresses
         .iter()
         .fold(builder, |builder, at| builder.station(at).unwrap());

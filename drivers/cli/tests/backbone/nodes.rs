@@ -1,8 +1,10 @@
 //! Nodes in the test's own process.
 
 use std::ops::Range;
+use std::time::Duration;
 
-use tidings::{Item, OnFull, Outcome, Publish, RealmId, Sources, Subscribe};
+use tidings::crypto::SecretKey;
+use tidings::{Item, Outcome, Publish, RealmId, Sources, Subscribe};
 use tidings_tokio::{Node, Subscription, generate_key};
 use tokio::time::timeout;
 
@@ -17,13 +19,16 @@ pub(crate) fn fact(number: u64) -> Publish {
 }
 
 pub(crate) fn request(filter: &str) -> Subscribe {
-    Subscribe::new(realm(), filter, Sources::Open)
-        .on_full(OnFull::Pause)
-        .committing()
+    Subscribe::new(realm(), filter, Sources::Open).committing()
 }
 
 pub(crate) async fn connect(station: &Station) -> Node {
-    let builder = Node::builder(generate_key().unwrap());
+    connect_as(station, generate_key().unwrap()).await
+}
+
+/// The node does not resend, so that a test sees each refusal.
+pub(crate) async fn connect_as(station: &Station, key: SecretKey) -> Node {
+    let builder = Node::builder(key).resend_for(Duration::ZERO);
     let node = builder.station(&station.address).unwrap().start().unwrap();
     node.connected(1, TIMEOUT).await.unwrap();
     node

@@ -318,7 +318,7 @@ fn a_publisher_that_lists_all_stations_leaves_no_holes_at_one_that_is_cut_off() 
 fn a_position_keeps_every_hole_of_a_publisher_that_changes_its_stations() {
     // Without resending, a node sends each publication on the links with the least load.
     let publish = async |mesh: &Pipeline| {
-        let mut builder = Node::builder(SecretKey::from_seed([7; 32]));
+        let mut builder = Node::builder(SecretKey::from_seed([7; 32])).resend_for(Duration::ZERO);
         for address in &mesh.addresses {
             builder = builder.station(&format!("tcp://{address}")).unwrap();
         }

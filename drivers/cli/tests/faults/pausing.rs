@@ -15,7 +15,7 @@ fn realm() -> RealmId {
 }
 
 async fn connect(station: &Station) -> Node {
-    let builder = Node::builder(generate_key().unwrap()).resend_for(Duration::from_secs(300));
+    let builder = Node::builder(generate_key().unwrap());
     let node = builder.station(&station.address).unwrap().start().unwrap();
     node.connected(1, TIMEOUT).await.unwrap();
     node

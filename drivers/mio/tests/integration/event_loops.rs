@@ -234,8 +234,7 @@ fn a_poll_driver_returns_questions_to_the_application() {
     assert_eq!(ready, Some(Ok(SealPolicy::Required)));
     // The group's key is available although no station is connected.
     let sealed = numbered("loops/acme/one", 1).group(group);
-    let refused = node.with(|client, now| client.publish(now, sealed).unwrap_err());
-    assert_eq!(refused.reason, Refusal::NoStation);
+    node.with(|client, now| client.publish(now, sealed).unwrap());
 }
 
 #[test]

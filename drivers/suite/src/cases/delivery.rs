@@ -4,10 +4,10 @@
 //! that its publisher learns the outcome, and that a subscription ends when it is dropped or its
 //! client closes. A *fact* is a publication as the subscriber receives it.
 
-use tidings::{Mode, Notice, Outcome, Publish, Refusal, Sources, Subscribe};
+use tidings::{Mode, Notice, Outcome, Publish, Sources, Subscribe};
 
 use crate::Driver;
-use crate::kit::{Kit, TIMEOUT, id, key, number, numbered, open, realm, until};
+use crate::kit::{Kit, TIMEOUT, id, key, number, numbered, open, realm, reserve_port, until};
 
 /// A publication is delivered once with its metadata.
 pub fn one_fact_arrives<D: Driver>(driver: &D) {
@@ -177,19 +177,23 @@ pub fn outcomes_tell_routed_from_no_subscriber<D: Driver>(driver: &D) {
     assert_eq!(outcome, Outcome::Routed { subscribers: 1 });
 }
 
-/// Publishing without a connected station fails instead of blocking.
-pub fn publishing_without_a_station_is_refused<D: Driver>(driver: &D) {
+/// A node without a link takes a publication, and sends it once its station is back.
+pub fn publishing_without_a_station_waits_for_its_return<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
-    let station = kit.station(1);
+    let (at, _reserved) = reserve_port();
+    let start = || driver.start_station(kit.settings_at(1, &at.to_string()));
+    let station = start().expect("the station starts");
     let address = driver.station_address(&station);
     driver.kill_station(station);
     let node = driver
         .start_node(key(2), &[address])
         .expect("a node starts without its station");
-    assert_eq!(
-        driver.publish(&node, numbered("no/station", 0)),
-        Err(Refusal::NoStation)
-    );
+    let mut facts = driver
+        .subscribe(&node, open("no/station"))
+        .expect("subscribed");
+    assert_eq!(driver.send(&node, numbered("no/station", 0)), Ok(()));
+    let _station = start().expect("the station starts again");
+    kit.numbers(&mut facts, 0, 1);
 }
 
 /// `Sources::Nodes` admits only the listed publishers.

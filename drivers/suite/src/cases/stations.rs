@@ -5,10 +5,10 @@
 //! station must be told when the outage begins and when it ends.
 
 use tidings::code::GapReason;
-use tidings::{Item, Notice, Outcome, Refusal};
+use tidings::{Item, Notice};
 
 use crate::Driver;
-use crate::kit::{Kit, TIMEOUT, number, numbered, open, reserve_port, until};
+use crate::kit::{Kit, TIMEOUT, number, numbered, open, reserve_port};
 
 /// Losing one of two stations causes no loss and no notice.
 pub fn killing_one_of_two_stations_loses_nothing<D: Driver>(driver: &D) {
@@ -50,18 +50,7 @@ pub fn the_last_station_gone_interrupts_and_its_return_ends_the_interruption<D: 
         "the station carries it again"
     );
     // The writer may not even have noticed yet that its first link is gone.
-    until("the writer connects again", || {
-        match driver.publish(&writer, numbered("last/station", 1)) {
-            Ok(outcome) => {
-                assert!(matches!(outcome, Outcome::Routed { .. }), "{outcome:?}");
-                true
-            }
-            Err(reason) => {
-                assert_eq!(reason, Refusal::NoStation);
-                false
-            }
-        }
-    });
+    kit.routed(&writer, numbered("last/station", 1));
     let notice = kit.notice(&mut facts);
     match notice {
         Notice::Gap {

@@ -253,7 +253,8 @@ async fn no_checkpoint_of_a_feed_passes_a_lag() {
     let (_station, router, peer) = network().await;
     let topic = Hub::new().create("t", TopicOptions::default()).unwrap();
     let mut worker = topic.join("g").unwrap();
-    let facts = subscribe(&router, open("suite/in").committing().queue_capacity(4)).await;
+    let lagging = open("suite/in").on_full(tidings::OnFull::Lag);
+    let facts = subscribe(&router, lagging.committing().queue_capacity(4)).await;
     let mut feed = Feed::new(facts, &topic, Tracking::default()).checkpoint_every(Duration::ZERO);
     soon(feed.next()).await.unwrap();
     let mut marker = subscribe(&router, open("suite/marker")).await;

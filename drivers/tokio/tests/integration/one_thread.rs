@@ -204,7 +204,7 @@ async fn finish_waits_for_neither_a_cancelled_send_nor_a_later_one() {
 #[tokio::test(start_paused = true)]
 async fn a_call_that_fails_at_once_lets_time_pass_and_on_a_closed_node_only_yields() {
     let builder = Node::builder(key(2)).station(&closed_address()).unwrap();
-    let node = builder.start().unwrap();
+    let node = builder.resend_for(Duration::ZERO).start().unwrap();
     for is_closed in [false, true] {
         let gives_way = async |fails: Pin<&mut dyn Future<Output = bool>>| {
             let (began, mut fails) = (Instant::now(), fails);
