@@ -4,6 +4,7 @@
 //! This file starts the station with its monitoring, logs its changes, reloads its configuration on
 //! request, and drains it at the end.
 
+mod access;
 mod args;
 mod dead_letters;
 mod drill;
@@ -32,6 +33,7 @@ use crate::terminal::format;
 use crate::terminal::format::count;
 use crate::terminal::signals::{Hangups, Shutdown};
 use crate::terminal::stderr::log;
+pub(crate) use access::Access;
 pub(crate) use args::StationArgs;
 use dead_letters::DeadLetterLog;
 use peers::PeerLog;
@@ -98,6 +100,7 @@ impl RunningStation {
         let (reports, backbone) = (ReportLog::new(args.names.clone()), Health::default());
         let callback = reports.clone();
         let builder = builder.on_report(move |report| callback.log(report));
+        settings.admission = args.access.start(&settings.admission);
         let Some((station, records)) = start(&settings, builder, backbone.clone(), opened).await?
         else {
             return Ok(None);

@@ -44,7 +44,7 @@ use self::services::{FactAges, Services};
 use self::untrusted::{Untrusted, Watch};
 use super::membership::{Grants, Lapses, Terms};
 use super::monitor::RenewalMetrics;
-use super::station::{RunningStation, StationArgs};
+use super::station::{Access, RunningStation, StationArgs};
 use crate::settings::config::Config;
 use crate::settings::keep::KeepKeys;
 use crate::settings::prepared;
@@ -64,6 +64,7 @@ const KEY_STORE_TIMEOUT: Duration = Duration::from_secs(30);
     mut_arg("reload", |arg| arg.help("On SIGHUP, read peers, trust, admission and permissions from DIR/station.toml again")),
     mut_arg("listen", |arg| arg.help("Where to listen, in this run and later ones: tls://HOST:PORT, or tcp://HOST:PORT for this host only [default: tcp://127.0.0.1:7400]")),
     mut_arg("websocket", |arg| arg.help("Also accept nodes over WebSocket, for browsers, in this run and later ones, such as on 127.0.0.1:7402")),
+    mut_arg("sealed", |arg| arg.help("Refuse unsealed publications on these topics too; repeatable; a new folder then seals only them and its group [default: the whole realm]")),
     mut_arg("key", |arg| arg.help("The station's key file [default: DIR/station.key]")),
     mut_arg("admit", |arg| arg.help("Who may subscribe and publish in a realm, or in all others; repeatable [default: members in the group's realm, and none elsewhere]"))
 )]
@@ -123,6 +124,9 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
         );
         flags.host = Some(backbone::host(&folder, &flags, &saved, &stored));
     }
+    if !flags.alone && Untrusted::has_taken_over(&folder)? {
+        flags.access = Access::closing(realm::name(None, &realm.group));
+    }
     let members = MemberLog::new(&folder, &realm.issuer, flags.names.clone(), stored);
 
     let Some(station) = RunningStation::start_on(flags.clone(), store).await? else {
@@ -174,6 +178,7 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
                     realm: &realm,
                     stations: untrusted,
                     own_station: handle.clone(),
+                    access: flags.access.clone(),
                     names: names.clone(),
                     problem: None.into(),
                 },

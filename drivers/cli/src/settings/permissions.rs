@@ -53,6 +53,16 @@ impl PermissionSettings {
         self.sealed.extend(flags.sealed);
     }
 
+    /// Replaces the permissions of a realm with one for nobody, in each direction.
+    pub(crate) fn permit_nobody(&mut self, realm: &str) {
+        let nobody = vec![(format!("{realm}/**"), Admission::Nodes([].into()))];
+        self.override_with(Self {
+            may_publish: nobody.clone(),
+            may_subscribe: nobody,
+            sealed: Vec::new(),
+        });
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.filters().next().is_none()
     }

@@ -1,6 +1,7 @@
 //! A realm in one folder: `tidings up` and `tidings invite`.
 
 mod accidents;
+mod backups;
 mod holders;
 mod hosts;
 mod invitations;
@@ -15,6 +16,7 @@ mod slow_links;
 mod sources;
 mod spares;
 mod starts;
+mod takeovers;
 mod terms;
 mod unattended;
 mod untrusted;

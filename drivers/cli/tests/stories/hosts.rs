@@ -170,8 +170,7 @@ impl<'a> Hosts<'a> {
         shell.must(&format!(
             "tidings invite team relay --station {at} --untrusted"
         ))?;
-        shell.must("tidings data backup team history")?;
-        shell.must("mkdir relay/data && cp history/data/*.sqlite relay/data/")?;
+        shell.must("mkdir relay/data && mv team/data/*.sqlite* relay/data/")?;
         shell.id("relay", "relay/station.key").map(drop)
     }
 

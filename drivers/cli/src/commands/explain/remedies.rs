@@ -24,10 +24,10 @@ pub(super) fn remedy(code: &CodeInfo) -> Option<&'static str> {
             "give a --key that the station's --admit allows; tidings realm admit adds a member"
         }
         ("SubscribeRefusal", "not_permitted") => {
-            "subscribe inside one filter that the station's --may-subscribe gives to this --key; tidings who needs its --presence"
+            "subscribe inside one filter that the station's --may-subscribe gives to this --key; if the realm has moved to a relay, put that into stations; tidings who needs its --presence"
         }
         ("PublishRefusal", "not_permitted") => {
-            "give a --key that the station's --may-publish allows on this topic"
+            "give a --key that the station's --may-publish allows on this topic; if the realm has moved to a relay, put that into stations"
         }
         ("PublishRefusal", "not_sealed") => {
             "publish inside your group, with --keys or with --group and --grant; otherwise narrow the station's sealed"

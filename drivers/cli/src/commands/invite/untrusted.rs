@@ -13,12 +13,14 @@ use tidings_common::StateFile;
 
 use super::host::{draft_station, endpoint, refuse};
 use super::member::Member;
+use crate::commands::membership;
 use crate::commands::up::folder::{Folder, stations_line, unwritable, write};
 use crate::commands::up::untrusted::Untrusted;
 use crate::settings::config::Config;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::stderr::log;
+use crate::values::names::shown;
 use crate::values::parse;
 
 const DEFAULT_PORT: u16 = 7400;
@@ -49,6 +51,7 @@ pub(super) fn invite(member: &Member, other: &str) -> Result<Exit, Failure> {
     let (host, port) = endpoint(other, DEFAULT_PORT)?;
     let _lock = lock(folder)?;
     let mut stations = folder.operator()?.unwrap_or_default().stations;
+    let cut_off = members_at_home(member)?;
     let (draft, id, address) = draft_station(member, &stations, &host, port)?;
     let station = Untrusted {
         name: name.clone(),
@@ -74,9 +77,31 @@ pub(super) fn invite(member: &Member, other: &str) -> Result<Exit, Failure> {
         log(format_args!(
             "warning: {name} starts without the earlier history, and exchanges no facts with other stations"
         ));
+        if !cut_off.is_empty() {
+            text += &format!(
+                "once up has connected to {name}, its own station refuses these members: {}\n",
+                cut_off.join(", ")
+            );
+        }
         text += &advice_for_members(folder)?;
     }
     print(&text)
+}
+
+/// The names of the present members, unless their invitations may already list an untrusted
+/// station.
+fn members_at_home(member: &Member) -> Result<Vec<String>, Failure> {
+    let (folder, issuer) = (&member.folder, &member.realm.issuer);
+    if !Untrusted::of(folder)?.is_empty() {
+        return Ok(Vec::new());
+    }
+    let names = folder.names(issuer);
+    let listed = issuer.issued()?.into_values();
+    let present = listed.filter(|it| !it.record.is_tombstone() && it.lasts(membership::now()));
+    let named = present.filter_map(|it| names.get(&membership::member(&it.record)?));
+    let mut shown = Vec::from_iter(named.map(|name| shown(name).to_string()));
+    shown.sort();
+    Ok(shown)
 }
 
 /// Writes the station's settings again, from the folder's present ones.
@@ -102,6 +127,7 @@ pub(super) fn revoke(member: &Member, station: &Untrusted) -> Result<Exit, Failu
     // Without the address, these files have no effect.
     fs::remove_file(station.id_file(folder)).ok();
     fs::remove_file(station.settings_file(folder)).ok();
+    fs::remove_file(station.connected_file(folder)).ok();
     let advice = advice_for_members(folder)?;
     print(&format!(
         "removed the untrusted station {}\n{advice}",

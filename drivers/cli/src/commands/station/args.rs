@@ -8,7 +8,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use tidings::{SlowSubscribers, StationConfig};
 
-use super::drill;
+use super::{Access, drill};
 use crate::commands::monitor::RenewalMetrics;
 use crate::settings::admission::AdmissionSettings;
 use crate::settings::backbone::{BackboneSettings, Host};
@@ -72,6 +72,9 @@ pub(crate) struct StationArgs {
     /// The realm of `tidings up`, which no accident may open.
     #[arg(skip)]
     pub(crate) private_realm: Option<String>,
+    /// The rules in force, in which `up` may close that realm.
+    #[arg(skip)]
+    pub(crate) access: Access,
     /// What the folder of that realm knows, if it is on a backbone.
     #[arg(skip)]
     pub(crate) host: Option<Host>,

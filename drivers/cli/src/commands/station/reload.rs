@@ -56,9 +56,8 @@ impl Reloader {
         }
         let rules = settings.admission.rules();
         let peers = self.check(station, &settings.peers, &rules)?;
-        let withdrawn = station
-            .handle()
-            .with(|station, now| station.set_rules(now, rules))
+        let withdrawn = (self.args.access)
+            .reload(&station.handle(), &settings.admission)
             .map_err(|error| Failure::usage(error.to_string()))?;
         let (added, removed) = replace_peers(station, &peers);
         warn_of_rules(settings);

@@ -1,5 +1,6 @@
-//! Notices that the folder of `tidings up` has lost its `data/`, as in a copy that left it out.
+//! Tells the operator of `tidings up` what a copy of its folder has lost.
 //!
+//! A backup lacks the changes to the realm since its date. A copy may also have left `data/` out.
 //! The station would then start with an empty log, and tell its readers that they have missed
 //! nothing. So the new log gets the mark of a backup, which gives them a gap.
 
@@ -8,17 +9,24 @@ use std::path::Path;
 
 use tidings::RealmId;
 use tidings_common::internal::RECORDS_FILE;
-use tidings_common::internal::backups::mark_lost_log;
+use tidings_common::internal::backups::{backup_date, mark_lost_log};
 
 use super::folder::Folder;
 use crate::settings::keep::KeepSettings;
 use crate::terminal::exit::Failure;
+use crate::terminal::format;
 use crate::terminal::stderr::log;
 
-/// Marks the empty logs and warns, if the folder has been in use but has no records. Call it before
-/// anything opens the record store, which creates that file.
+/// Warns if the folder is a backup. Marks the empty logs and warns, if it has been in use but has
+/// no records. Call it before anything opens the record store, which creates that file.
 pub(super) fn check(folder: &Folder, data: &Path, keep: &KeepSettings) -> Result<(), Failure> {
     if data.join(RECORDS_FILE).exists() {
+        if let Some(date) = backup_date(data) {
+            log(format_args!(
+                "warning: {folder} is a backup from {}, so later invitations, revocations and rekeys are lost. repeat them, or a revoked member is back",
+                format::utc(date.as_millis()),
+            ));
+        }
         return Ok(());
     }
     let mut members = fs::read_dir(folder.members()).into_iter().flatten();

@@ -3,7 +3,9 @@
 //!
 //! `operator.toml` lists such a station after the folder's own, so the services of `up` and
 //! `tidings invite` use both. `untrusted/NAME.id` marks it as untrusted, and `untrusted/NAME.toml`
-//! is a copy of the settings that it was last given.
+//! is a copy of the settings that it was last given. `untrusted/NAME.connected` has its id once
+//! `up` has reached it. From then on it has *taken over*: the folder's own station refuses members,
+//! because the two exchange no facts.
 
 mod settings;
 mod watch;
@@ -59,6 +61,16 @@ impl Untrusted {
         Ok(untrusted.collect())
     }
 
+    /// Whether `up` has ever connected to one of the folder's present untrusted stations.
+    pub(super) fn has_taken_over(folder: &Folder) -> Result<bool, Failure> {
+        for station in Self::of(folder)? {
+            if read_id(&station.connected_file(folder))? == Some(station.id) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// The host and the port at which members reach it, as the operator's file spells them. An IPv6
     /// address has brackets. `StationAddress` cannot supply this, because it keeps a host name
     /// private and normalises an IP address.
@@ -70,6 +82,10 @@ impl Untrusted {
 
     pub(crate) fn id_file(&self, folder: &Folder) -> PathBuf {
         folder.untrusted().join(format!("{}.id", self.name))
+    }
+
+    pub(crate) fn connected_file(&self, folder: &Folder) -> PathBuf {
+        folder.untrusted().join(format!("{}.connected", self.name))
     }
 
     pub(crate) fn settings_file(&self, folder: &Folder) -> PathBuf {
