@@ -4,6 +4,7 @@
 //! Its other subcommands edit the list of nodes that get no keys, and the secret from which the
 //! keys are derived.
 
+mod audience;
 mod revocations;
 mod secret;
 
@@ -54,7 +55,8 @@ pub(crate) enum DistributorCommand {
     Remove(RemovalArgs),
     /// Let removed nodes fetch keys again
     Restore(RemovalArgs),
-    /// Derive further keys from a new secret; a running distributor follows within a second
+    /// Derive further keys from a new secret; in a folder of up, exits with 3 if a station has not
+    /// heard of it
     Rekey(RekeyArgs),
 }
 
@@ -121,7 +123,7 @@ pub(crate) async fn run(command: DistributorCommand) -> Result<Exit, Failure> {
         DistributorCommand::Run(args) => serve(&args).await?,
         DistributorCommand::Remove(args) => edit(&args, true)?,
         DistributorCommand::Restore(args) => edit(&args, false)?,
-        DistributorCommand::Rekey(args) => secret::rekey(&args)?,
+        DistributorCommand::Rekey(args) => secret::rekey(&args).await?,
     }
     Ok(Exit::Done)
 }

@@ -42,7 +42,7 @@ use self::member_log::MemberLog;
 use self::own_station::OwnStation;
 use self::services::{FactAges, Services};
 use self::untrusted::{Untrusted, Watch};
-use super::membership::{Grants, Lapses, Terms};
+use super::membership::{Grants, Lapses};
 use super::monitor::RenewalMetrics;
 use super::station::{Access, RunningStation, StationArgs};
 use crate::settings::config::Config;
@@ -79,10 +79,6 @@ pub(crate) struct UpArgs {
     /// follow --keep [default: log in a new folder, otherwise an hour or the time of the last run]
     #[arg(long, value_name = "TIME", value_parser = KeepKeys::parse)]
     keep_keys: Option<KeepKeys>,
-    /// From now on, issue terms in a folder of an earlier release, so that --from invited accepts
-    /// the earlier facts of former members and shows names; new folders have terms
-    #[arg(long)]
-    terms: bool,
     /// From now on, derive the group's keys from the secret DIR/distributor.key.secret, so that any
     /// backup opens all history; new folders do, unless --keep-keys names a time
     #[arg(long)]
@@ -138,9 +134,6 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     settings.keep_keys = args.keep_keys.or(settings.keep_keys);
     add_remembered_filters(server, &mut settings.keep.keep_last);
     warn_of_open_values(&settings);
-    if settings.admission.permissions.has_own() && Terms::of(&realm.issuer).is_none() {
-        log("warning: own allows nobody, because this folder issues no names. add --terms");
-    }
     let (local, has_backbone) = (local_address(server), settings.backbone.is_requested());
     let log_age = log_age(&realm, server, &settings);
     let ages = fact_ages(&realm, &settings, log_age);

@@ -82,12 +82,6 @@ impl PermissionSettings {
         filters.any(|(other, filter)| other == key && realm::name(None, filter) == realm)
     }
 
-    /// Whether a permission depends on the names of members.
-    pub(crate) fn has_own(&self) -> bool {
-        let mut all = self.may_publish.iter().chain(&self.may_subscribe);
-        all.any(|(_, who)| *who == Admission::Own)
-    }
-
     /// The filters that the permissions for `own` give to the member with this name.
     pub(crate) fn own_filters(&self, name: &str) -> Vec<String> {
         let mut filters = Vec::new();

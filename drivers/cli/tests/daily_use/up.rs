@@ -10,6 +10,7 @@ mod names;
 mod operator;
 mod passes;
 mod presence;
+mod rekeys;
 mod sealing;
 mod secrets;
 mod slow_links;
@@ -447,8 +448,7 @@ fn separate_services_take_a_folder_over() {
         site.start("station --config team/station.toml")
             .awaits("listening on"),
         start("record renew team/realm.key team/org.key --every 1m").awaits("renewed"),
-        start("distributor run acme --key team/distributor.key --data team/data")
-            .awaits("is ready"),
+        start("distributor run acme --key team/distributor.key").awaits("is ready"),
     ];
     site.start("invite team bob").exits(0);
     publish(&site, "alice", "-m after").exits(0);

@@ -306,7 +306,8 @@ impl<'a> World<'a> {
     /// Earlier backups lack the new secret, so the operator replaces them.
     fn rekey(&mut self) -> Outcome {
         self.hosts.start_all()?;
-        (self.shell).must("tidings distributor rekey team/distributor.key")?;
+        // The command fails until the hosts have reconnected to each other.
+        eventually(|| (self.shell).must("tidings distributor rekey team/distributor.key"))?;
         if self.hosts.layout == Layout::JetStream {
             self.hosts.stop(1);
             self.shell.must("cp team/distributor.key.secret b/")?;

@@ -14,6 +14,7 @@ use tidings::distributor::DistributorSecret;
 use tidings_common::files::SecretFile;
 
 use super::DEFAULT_ROTATION;
+use super::audience::Audience;
 use crate::terminal::exit::Failure;
 use crate::terminal::format;
 use crate::terminal::stderr::log;
@@ -59,22 +60,37 @@ pub(super) fn load(file: &SecretFile) -> Result<Vec<DistributorSecret>, Failure>
 }
 
 /// Runs `tidings distributor rekey`.
-pub(super) fn rekey(args: &RekeyArgs) -> Result<(), Failure> {
+pub(super) async fn rekey(args: &RekeyArgs) -> Result<(), Failure> {
     let file = SecretFile::beside(&args.key);
-    file.rekey(args.rotation, args.at)?;
-    let when = args.at.map_or_else(
-        || "at once".to_owned(),
-        |at| {
-            format!(
-                "the periods that begin from {}",
-                format::utc(at.as_millis())
-            )
-        },
-    );
+    if let Some(at) = args.at {
+        file.rekey(args.rotation, args.at)?;
+        let from = format::utc(at.as_millis());
+        log_added(&file, &format!(" for the periods that begin from {from}"));
+        return Ok(());
+    }
+    // A rekey is urgent, so a fault in the folder's other files is reported only afterwards.
+    let audience = Audience::before_rekey(&args.key).await;
+    file.rekey(args.rotation, None)?;
+    log_added(&file, "");
+    log(match audience? {
+        None => {
+            "publishers seal with it within a minute after the distributor has reached their station"
+        }
+        Some(audience) if audience.is_empty() => {
+            "up is not running, so the new secret seals from its next start"
+        }
+        Some(audience) => {
+            audience.confirm().await?;
+            "the stations have heard, so publishers seal with the new secret within a minute"
+        }
+    });
+    Ok(())
+}
+
+fn log_added(file: &SecretFile, scope: &str) {
     let [path, _] = file.paths();
     log(format_args!(
-        "added a secret to {}, which seals {when}. earlier backups lack it, so back the file up, and copy it to every other host",
+        "added a secret to {}{scope}. earlier backups lack it, so back the file up, and copy it to every other host",
         path.display()
     ));
-    Ok(())
 }

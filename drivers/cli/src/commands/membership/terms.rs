@@ -20,10 +20,6 @@ use crate::values::names::shown;
 pub(crate) struct Terms<'a>(&'a Issuer);
 
 impl<'a> Terms<'a> {
-    pub(crate) fn of(issuer: &'a Issuer) -> Option<Self> {
-        issuer.org().is_none().then_some(Self(issuer))
-    }
-
     pub(crate) fn new(issuer: &'a Issuer) -> Self {
         Self(issuer)
     }

@@ -31,10 +31,7 @@ fn a_restored_realm_gives_the_date_of_its_backup_and_says_what_is_lost() {
     let restored = start(&site, "up copy").logged(lost);
     let date = humantime::parse_rfc3339(&between(&restored.err(), WARNING, ",")).unwrap();
     let date = u64::try_from(date.duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap();
-    assert!(
-        made.contains(&date),
-        "{date}"
-    );
+    assert!(made.contains(&date), "{date}");
     site.start("invite copy --revoke eve").exits(0);
     publish(&site, "eve", "-m back").exits(4);
     restored.stops("-TERM", 0);
