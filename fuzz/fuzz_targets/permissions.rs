@@ -117,8 +117,8 @@ fuzz_target!(|data: &[u8]| {
                     id,
                     realm: realm(),
                     filter,
-                    resume,
-                });
+                    resume, worker: false,
+});
                 assert_eq!(
                     ask(&mut station, &mut links[at], at, id, &frame),
                     Some(expected),

@@ -13,6 +13,8 @@ pub enum Outcome {
     /// The application cancelled the publication. It may still have been routed.
     Cancelled,
     /// Every station that received the publication verified it and had no subscriber for it.
+    ///
+    /// An anycast is [refused](PublishRefusal::NoWorker) instead, because its work is left undone.
     NoSubscriber,
     /// A station refused the publication, and no other station accepted it.
     Refused(PublishRefusal),
@@ -103,7 +105,8 @@ impl fmt::Display for NotAccepted {
         if let Some(reason) = self.reason {
             let (s, code) = (plural(refused), reason.explain());
             write!(f, "a station refused {refused} publication{s}: ")?;
-            write!(f, "{} ({reason}); {}", code.means, code.advice)?;
+            let means = code.means.trim_end_matches("; local only");
+            write!(f, "{means} ({reason}); {}", code.advice)?;
         }
         if unknown > 0 {
             let (and, s) = (if refused > 0 { ". " } else { "" }, plural(unknown));

@@ -145,7 +145,8 @@ impl Links {
                 | capability::TALLIES
                 | capability::PASSES
                 | capability::PRESENCE
-                | capability::ADVERTISED,
+                | capability::ADVERTISED
+                | capability::WORKERS,
             max_frame: config.max_frame,
             allow_local: config.allow_local,
             probe_every: config.probe_every,

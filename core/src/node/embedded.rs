@@ -44,7 +44,8 @@
 //! - A call is refused beyond `SUBSCRIPTIONS`, `TOPICS` or four unsettled publications, and if its
 //!   topic or frame is too long.
 //! - While the node resends, a transient refusal pauses all its topics.
-//! - Anycast publications take a separate lane, and are not replayed.
+//! - Only a [worker](Node::subscribe_worker) gets anycasts. They take a separate lane, and are not
+//!   replayed.
 //! - A checkpoint holds up to two epochs of a lane.
 //! - A gap's window can start early by about one keepalive interval.
 

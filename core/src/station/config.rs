@@ -350,6 +350,7 @@ impl StationConfig {
             | capability::PASSES
             | capability::PRESENCE
             | capability::ADVERTISED
+            | capability::WORKERS
             | bit(self.has_credit, capability::CREDIT)
             | bit(self.batch_signatures, capability::BATCH | capability::RUNS)
             | bit(!self.kept.is_empty(), capability::PEER_LOGS)

@@ -24,7 +24,18 @@ use crate::{LinkId, NodeId, RealmId, topic};
 /// The filter that matches every tally.
 pub(super) const TALLIES: &str = "_tally/**";
 
-/// What the link of a subscription supports, whether it asks for tallies, and what its pass limits.
+/// Which anycasts a subscription gets. Each role gets all those of the roles before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum AnycastRole {
+    /// None, because the holder of a pass must not take a worker's jobs.
+    Guest,
+    /// Only those from a peer without the capability `workers`, if no worker is here.
+    Reader,
+    /// Its share of all.
+    Worker,
+}
+
+/// What the link of a subscription supports, what it asks for, and what its pass limits.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Support {
     /// Whether the link lacks the capability `batch` at a station that has it.
@@ -35,10 +46,15 @@ pub(super) struct Support {
     /// Whether another station reads the log of a kept realm.
     pub(super) is_peer: bool,
     pub(super) has_tallies: bool,
-    /// Whether it gets no anycast, because the holder of a pass must not take a worker's jobs.
-    pub(super) only_reads: bool,
+    pub(super) role: AnycastRole,
     /// The `since` of the pass under which the subscription began.
     pub(super) not_before: Option<WallMs>,
+}
+
+impl Support {
+    pub(super) fn is_worker(&self) -> bool {
+        self.role == AnycastRole::Worker
+    }
 }
 
 /// What a `subscribe_paced` asks for beyond a `subscribe`.

@@ -59,6 +59,8 @@ struct Departure {
 #[derive(Debug, Default)]
 struct Interest {
     subscribers: Subscribers,
+    /// How many of the subscribers are workers.
+    workers: usize,
     /// The lowest offset from which a resume can be complete.
     floor: u64,
     /// The latest departure. A lingering interest counts against the share of this node.
@@ -74,7 +76,8 @@ impl Interest {
     fn demand(&self) -> Demand {
         match self.subscribers.is_empty() {
             true => Demand::Idle,
-            false => Demand::Active,
+            false if self.workers == 0 => Demand::Active,
+            false => Demand::Worker,
         }
     }
 }
@@ -192,16 +195,15 @@ impl Realms {
         &mut self,
         node: NodeId,
         request: &Subscribe<'_>,
-        cursor: CursorId,
+        (cursor, is_worker): (CursorId, bool),
         entropy: &mut Entropy,
     ) {
         let filter = request.filter;
         let realm = self.table.entry(request.realm);
         let realm = realm.or_insert_with(|| Realm::new(Some(node), entropy));
         let interest = realm.interests.entry(filter);
+        let before = interest.demand();
         if interest.subscribers.is_empty() {
-            self.changes
-                .push(request.realm, filter, Some(Demand::Active));
             if let Some(Departure { node, until }) = interest.last {
                 realm.lingering.remove(&(until, filter.into()));
                 self.lingering
@@ -213,6 +215,11 @@ impl Realms {
         self.last_arrival += 1;
         self.arrivals.insert(cursor, self.last_arrival);
         interest.subscribers.push(self.last_arrival, cursor);
+        interest.workers += usize::from(is_worker);
+        if interest.demand() != before {
+            self.changes
+                .push(request.realm, filter, Some(interest.demand()));
+        }
     }
 
     /// The subscriptions that match a topic. `None` if not even a lingering filter matches.
@@ -270,18 +277,20 @@ impl Realms {
         node: NodeId,
         id: RealmId,
         filter: &str,
-        cursor: CursorId,
+        (cursor, is_worker): (CursorId, bool),
     ) -> Vec<TopicId> {
         if let Some(arrival) = self.arrivals.remove(cursor)
             && let Some(realm) = self.table.get_mut(&id)
             && let Some(interest) = realm.interests.get_mut(filter)
         {
+            let before = interest.demand();
             interest.subscribers.remove(arrival);
+            interest.workers -= usize::from(is_worker);
             realm.tallied.remove(arrival);
+            if interest.demand() != before {
+                self.changes.push(id, filter, Some(interest.demand()));
+            }
             if interest.is_kept {
-                if interest.subscribers.is_empty() {
-                    self.changes.push(id, filter, Some(Demand::Idle));
-                }
                 return Vec::new();
             }
             let until = now.saturating_add(LINGER);
@@ -290,7 +299,6 @@ impl Realms {
                 .filter(|other| other.node != node)
                 .or(interest.previous);
             if interest.subscribers.is_empty() {
-                self.changes.push(id, filter, Some(Demand::Idle));
                 realm.lingering.insert((until, filter.into()));
                 self.lingering.insert(node, (until, id, filter.into()));
             }

@@ -1,9 +1,9 @@
 //! Routes *anycast* publications, which go to only one subscriber, between stations that share a
 //! *backbone*, a log in NATS JetStream. The driver (the I/O layer) carries each one to a station
-//! with a subscriber.
+//! with a worker.
 //!
 //! Stations on a backbone have no links to each other, and their shared log would deliver to all of
-//! them. The relay therefore tells the driver which filters have subscribers here, and hands it the
+//! them. The relay therefore tells the driver which filters have workers here, and hands it the
 //! anycast publications of this station's nodes. It keeps each one until the driver reports a
 //! result, with which the station answers the publisher.
 //!
@@ -28,7 +28,7 @@ pub(super) struct Relay {
     /// The realms whose anycast publications the driver carries.
     realms: BTreeSet<RealmId>,
     max_bytes: usize,
-    /// The number of subscriptions to each filter.
+    /// The number of workers of each filter.
     filters: BTreeMap<FilterKey, usize>,
     /// The filters whose state differs from what the driver knows.
     changed: BTreeSet<FilterKey>,

@@ -12,7 +12,7 @@
 
 use alloc::vec::Vec;
 
-use super::cursor::{CatchUp, Cursor, Pacing, Support};
+use super::cursor::{AnycastRole, CatchUp, Cursor, Pacing, Support};
 use super::types::CursorId;
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant};
@@ -104,8 +104,8 @@ impl Subscriptions {
         self.get(id).is_some_and(|cursor| cursor.is_accepted)
     }
 
-    pub(super) fn only_reads(&self, id: CursorId) -> bool {
-        self.get(id).is_some_and(|cursor| cursor.support.only_reads)
+    pub(super) fn role(&self, id: CursorId) -> Option<AnycastRole> {
+        Some(self.get(id)?.support.role)
     }
 
     pub(super) fn needs_single(&self, id: CursorId) -> bool {

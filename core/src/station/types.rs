@@ -57,8 +57,10 @@ pub(super) enum Demand {
     /// The filter lingers after its last subscription.
     #[default]
     Idle,
-    /// The filter has a subscription.
+    /// The filter has a subscription, but no worker.
     Active,
+    /// One of the filter's subscriptions is a worker, so the filter attracts anycasts.
+    Worker,
 }
 
 /// What a station asks of its peers for one filter.
@@ -138,6 +140,8 @@ pub(super) trait RealmIndex {
 pub(super) trait PeerLinks {
     /// Whether both ends have the capability `batch`.
     fn has_batches(&self, link: LinkId) -> bool;
+    /// Whether both ends have the capability `workers`.
+    fn has_workers(&self, link: LinkId) -> bool;
     /// How long no byte has arrived on a link. Zero while this side does not read it.
     fn silence(&self, now: Instant, link: LinkId) -> Duration;
     /// The round trip of a link's handshake, if the link has the capability `slow_links`.

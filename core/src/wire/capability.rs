@@ -40,3 +40,6 @@ pub const SLOW_LINKS: u64 = 1 << 15;
 pub const PRESENCE: u64 = 1 << 16;
 /// The frame `advertised`, which spares a publisher its regular lookups.
 pub const ADVERTISED: u64 = 1 << 17;
+/// Only the subscriptions and claims of workers attract anycasts: the frames whose type ends in
+/// `_worker`. On a link without this bit, every subscription and every claim is a worker's.
+pub const WORKERS: u64 = 1 << 18;

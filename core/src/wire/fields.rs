@@ -148,7 +148,7 @@ pub(super) fn subscribe_refusal(value: Value<'_>) -> Option<SubscribeRefusal> {
 }
 
 pub(super) fn publish_refusal(value: Value<'_>) -> Option<PublishRefusal> {
-    PublishRefusal::from_text(value.text()?)
+    PublishRefusal::from_text(value.text()?).filter(|reason| *reason != PublishRefusal::NoWorker)
 }
 
 pub(super) fn record_refusal(value: Value<'_>) -> Option<RecordRefusal> {

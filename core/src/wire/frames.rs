@@ -209,6 +209,9 @@ pub struct Subscribe<'a> {
     pub filter: &'a str,
     /// The position to resume from.
     pub resume: Option<Position>,
+    /// Whether the subscription asks for anycasts. The frame's type then ends in `_worker`, and
+    /// needs the capability [`WORKERS`](crate::wire::capability::WORKERS).
+    pub worker: bool,
 }
 
 /// Requests a subscription whose events need credit.
@@ -404,6 +407,9 @@ pub struct Interest<'a> {
     pub to_version: u64,
     /// The version that the change applies to. Zero replaces the whole set.
     pub from_version: u64,
+    /// Whether each added entry has a worker. The frame's type then ends in `_worker`, and needs
+    /// the capability [`WORKERS`](crate::wire::capability::WORKERS).
+    pub worker: bool,
 }
 
 /// A station's answer to an [`Interest`].

@@ -298,9 +298,9 @@ fn two_runs_of_one_seed_give_the_same_trace_and_so_does_every_cut_of_the_bytes()
 #[test]
 fn an_anycast_goes_to_one_subscriber_and_enters_no_ring() {
     let mut pubsub = two_stations();
-    let one = pubsub.subscribe(open());
+    let one = pubsub.subscribe(open().worker());
     let now = pubsub.net.now();
-    let (other, request) = (pubsub.publisher, open());
+    let (other, request) = (pubsub.publisher, open().worker());
     let two = pubsub
         .net
         .at(other)

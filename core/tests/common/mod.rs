@@ -391,8 +391,8 @@ impl Far {
             id,
             realm: realm(),
             filter,
-            resume: None,
-        };
+            resume: None, worker: false,
+};
         self.frame(machine, now, &Frame::Subscribe(subscribe))
     }
 

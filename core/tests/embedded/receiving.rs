@@ -3,7 +3,7 @@
 use tidings::embedded::Sources;
 use tidings::wire::Draft;
 
-use crate::device::{Device, NOTHING, START, TOPIC, config, draft, id_of, signed};
+use crate::device::{Device, NOTHING, REALM, START, TOPIC, config, draft, id_of, signed};
 
 #[test]
 fn order_is_restored_until_the_timeout() {
@@ -133,4 +133,25 @@ fn a_second_publication_behind_a_hole_makes_the_missing_one_late() {
     device.inject_numbers(0, &[1, 3, 2, 6, 5, 4, 7]);
     let expected = ["1", "2", "3", "skipped 4-4", "5", "6", "4 late", "7"];
     assert_eq!(device.run(1000), expected);
+}
+
+#[test]
+fn only_a_worker_gets_anycasts_also_after_a_reconnection() {
+    let mut device = Device::subscribed(0);
+    let send_job = |device: &mut Device| {
+        let job = tidings::Publish::new(REALM, TOPIC, "job").unwrap().one();
+        device.clients[0].0.publish(device.now, job).unwrap();
+        device.run(500)
+    };
+    assert_eq!(send_job(&mut device), NOTHING);
+    let now = device.uptime();
+    let worker = device.node.subscribe_worker(now, REALM, TOPIC, Sources::Open);
+    device.run(500);
+    assert_eq!(send_job(&mut device), ["2"]);
+    device.cut();
+    device.run(5000);
+    assert_eq!(send_job(&mut device), ["3"]);
+    device.node.unsubscribe(device.uptime(), worker.unwrap());
+    device.run(500);
+    assert_eq!(send_job(&mut device), NOTHING);
 }

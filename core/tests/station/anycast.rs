@@ -75,7 +75,7 @@ fn the_workers_of_each_topic_take_turns_when_topics_alternate() {
     let publisher = client(&mut net, 2);
     let workers = [0, 1, 2, 3].map(|n| {
         let worker = client(&mut net, 3 + n as u64);
-        let request = Subscribe::new(realm(), topics[n / 2], Sources::Open);
+        let request = Subscribe::new(realm(), topics[n / 2], Sources::Open).worker();
         (worker, subscribe(&mut net, worker, request))
     });
     for topic in topics.into_iter().cycle().take(20) {
@@ -103,8 +103,8 @@ fn close_mailboxes() -> (tidings::Station, Far) {
                 id,
                 realm: realm(),
                 filter: topic,
-                resume: None,
-            },
+                resume: None, worker: false,
+},
             limits: wire::CreditLimits {
                 items: 32,
                 bytes: 1 << 20,

@@ -9,7 +9,7 @@ use tidings::code::PublishRefusal;
 use tidings::sim::Net;
 use tidings::wire::{Frame, ResumeOutcome};
 use tidings::{
-    Binding, ClientConfig, Intake, LinkEvent, Misuse, Outcome, Publish, Refusal, Sources, Subscribe,
+    Binding, Intake, LinkEvent, Misuse, Outcome, Publish, Refusal, Sources, Subscribe,
 };
 
 use crate::common::pubsub::subscribe;
@@ -29,11 +29,11 @@ fn a_client_receives_the_precise_refusal() {
     let station = net.station(config(|limits| {
         (limits.topics, limits.ones_per_link) = (2, 0)
     }));
-    let client = net.client(ClientConfig::new(signer(1)), &[station]);
+    let client = net.client(crate::common::base_config(signer(1)), &[station]);
     subscribe(
         &mut net,
         client,
-        Subscribe::new(realm(), "**", Sources::Open),
+        Subscribe::new(realm(), "**", Sources::Open).worker(),
     );
     let request = |topic| Publish::new(realm(), topic, &0).expect("a number");
     let routed = Outcome::Routed { subscribers: 1 };

@@ -95,8 +95,8 @@ trait Site {
                 id: 1,
                 realm: realm(),
                 filter,
-                resume: None,
-            },
+                resume: None, worker: false,
+},
             limits: CreditLimits {
                 items: 1 << 40,
                 bytes: 1 << 40,

@@ -300,6 +300,18 @@ enum TidingsStatus tidings_read(struct TidingsClient *client,
                                 size_t position_len,
                                 uint64_t *subscription);
 
+// Like `tidings_read`, for a worker, which also gets its share of the anycasts that match
+// `filter`. Every other subscription gets none.
+enum TidingsStatus tidings_read_worker(struct TidingsClient *client,
+                                       struct TidingsNow now,
+                                       const char *realm,
+                                       const char *filter,
+                                       const char *from,
+                                       uint64_t since_ms,
+                                       const uint8_t *position,
+                                       size_t position_len,
+                                       uint64_t *subscription);
+
 // Copies the position behind the items that were polled from a subscription of `tidings_read`.
 // Store it once you have processed them. It has the format of `tidings sub --resume`.
 //

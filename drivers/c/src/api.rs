@@ -374,6 +374,30 @@ pub unsafe extern "C" fn tidings_read(
     })
 }
 
+/// Like `tidings_read`, for a worker, which also gets its share of the anycasts that match
+/// `filter`. Every other subscription gets none.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_read_worker(
+    client: Option<&mut TidingsClient>,
+    now: TidingsNow,
+    realm: *const c_char,
+    filter: *const c_char,
+    from: *const c_char,
+    since_ms: u64,
+    position: *const u8,
+    position_len: usize,
+    subscription: Option<&mut MaybeUninit<u64>>,
+) -> TidingsStatus {
+    call_into(client, subscription, |state| {
+        // SAFETY: the header requires valid pointers.
+        let (realm, filter, from) = unsafe { (text(realm)?, text(filter)?, text(from)?) };
+        // SAFETY: the header requires valid pointers.
+        let position = unsafe { array(position, position_len)? };
+        let request = stream::reading(realm_id(realm)?, filter, from, since_ms, position)?;
+        state.at(now).subscribe(request.worker())
+    })
+}
+
 /// Copies the position behind the items that were polled from a subscription of `tidings_read`.
 /// Store it once you have processed them. It has the format of `tidings sub --resume`.
 ///

@@ -80,6 +80,7 @@ static void null_pointers(TidingsClient *client) {
 static void bad_requests(TidingsClient *client) {
     EXPECT(REFUSED, subscribe(client, now, "a", "a", NULL, 0, &id));
     EXPECT(REFUSED, subscribe_open(client, now, "", "a", &id));
+    EXPECT(REFUSED, read_worker(client, now, "a", "a//b", "open", TIDINGS_SINCE_NOW, NULL, 0, &id));
     EXPECT(REFUSED, subscribe_open(client, now, "a", "\xff", &id));
     EXPECT(REFUSED, publish(client, now, "a", "a/*", one, 1, &id));
     EXPECT(REFUSED, publish(client, now, "a", "a", one, 0, &id));

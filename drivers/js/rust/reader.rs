@@ -57,6 +57,7 @@ impl Reader {
     /// time, or `true` for the present. `position` is `null` in the first run of a reader that
     /// resumes. `proof` has the start and the end that tallies must prove. There, 0 requires the
     /// beginning, and no end.
+    #[allow(clippy::too_many_arguments, reason = "JavaScript passes each option by itself")]
     pub fn start(
         node: &Node,
         filter: &str,
@@ -65,8 +66,12 @@ impl Reader {
         end: JsValue,
         position: JsValue,
         proof: Option<Vec<f64>>,
+        worker: bool,
     ) -> Result<Step, Failure> {
         let mut read = Read::new(&node.0, filter, sources(&from)?);
+        if worker {
+            read = read.worker();
+        }
         read = match (since.as_f64(), since.as_string().as_deref()) {
             (Some(millis), _) => read.since(Start::Time(WallMs::new(millis as u64))),
             (_, Some("start")) => read.since(Start::Oldest),

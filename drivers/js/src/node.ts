@@ -23,7 +23,7 @@ import type { ViewOptions } from "./view.js";
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 export interface SendOptions extends Abortable {
-  /** Delivers the publication to one subscriber only. */
+  /** Delivers the publication to one reader with `worker`, and fails if there is none. */
   anycast?: boolean | undefined;
   /** How long the publication stays valid after the call, in milliseconds. At most an hour. */
   ttl?: number | undefined;

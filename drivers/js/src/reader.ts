@@ -43,6 +43,8 @@ export interface ReadOptions {
   resume?: string | undefined;
   /** Continues from a result of {@link Reader.position}. Pass `null` in the first run. */
   resumeFrom?: Uint8Array | null | undefined;
+  /** Also gets a share of the anycasts. Any other reader gets none. */
+  worker?: boolean | undefined;
   /** Closes the reader. Its calls then reject with the signal's reason. */
   signal?: AbortSignal | undefined;
 }
@@ -57,6 +59,7 @@ const OPTIONS = [
   "completeFrom",
   "resume",
   "resumeFrom",
+  "worker",
   "signal",
 ];
 
@@ -87,6 +90,7 @@ export class Reader<T = Payload>
     const { sources, resume, resumeFrom, signal } = options;
     const [since, until] = [start(options), end(options)];
     const ends = proof(options);
+    const worker = flag("worker", options.worker);
     // A database returns `undefined` in the first run.
     let position: Uint8Array | null | undefined = "resumeFrom" in options ? null : undefined;
     if (resume !== undefined && position === null) throw invalid("pass resume or resumeFrom");
@@ -103,7 +107,16 @@ export class Reader<T = Payload>
             ? null
             : native.Reader.storedPosition(engine.node, filter, entry.name, stored);
       }
-      const step = native.Reader.start(engine.node, filter, sources, since, until, position, ends);
+      const step = native.Reader.start(
+        engine.node,
+        filter,
+        sources,
+        since,
+        until,
+        position,
+        ends,
+        worker,
+      );
       const accepted = await engine.run<native.Reader>(step, signal);
       reader = new Reader(engine, parts, accepted, position !== undefined, options);
       if (entry && release) {

@@ -11,7 +11,7 @@ describe("sending", { concurrency: 4 }, () => {
   it("an acceptance says whether anybody has subscribed", async (t) => {
     const node = await opened(t, (await station(t)).address);
     assert.deepEqual(await node.send("live/a", 1), { routed: false, subscribers: 0 });
-    const reader = await node.read("live/a", { sources: "open" });
+    const reader = await node.read("live/a", { sources: "open", worker: true });
     assert.deepEqual(await node.send("live/a", 2), { routed: true, subscribers: 1 });
     await node.send("live/a", 3, { anycast: true, ttl: 60_000 });
     const facts = (await take(reader, 2)).map((fact) => [fact.payload, fact.anycast]);
@@ -19,6 +19,15 @@ describe("sending", { concurrency: 4 }, () => {
       [2, false],
       [3, true],
     ]);
+  });
+
+  it("an anycast without a worker fails, although a reader watches", async (t) => {
+    const node = await opened(t, (await station(t)).address);
+    const watcher = await node.read("live/a", { sources: "open" });
+    await assert.rejects(node.send("live/a", 1, { anycast: true }), /no_worker/);
+    await node.send("live/a", 2);
+    const [fact] = await take(watcher, 1);
+    assert.equal(fact.payload, 2);
   });
 
   it("calls that nobody awaits keep their order beyond the window, and close waits", async (t) => {

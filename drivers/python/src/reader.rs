@@ -31,6 +31,7 @@ pub(crate) struct Options<'py> {
     sources: Bound<'py, PyAny>,
     since: Option<Bound<'py, PyAny>>,
     last: bool,
+    worker: bool,
     until_now: bool,
     until: Option<Bound<'py, PyAny>>,
     complete: Bound<'py, PyAny>,
@@ -64,6 +65,9 @@ impl Options<'_> {
             read = read
                 .complete_from(start(demand.from))
                 .complete_until(start(demand.until));
+        }
+        if self.worker {
+            read = read.worker();
         }
         if let Some(end) = &self.until {
             read = read.until(since("until", end)?);

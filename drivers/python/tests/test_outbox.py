@@ -40,7 +40,8 @@ def test_a_later_run_sends_what_was_stored_without_a_station(nowhere, station, n
         async with tidings.aio.open(station.address, key=key, outbox="box") as online:
             await online.send("demo/t", 2)
             await online.drain(PATIENCE)
-            assert not (await online.send("demo/t", "now", anycast=True)).stored
+            async with await online.read("demo/t", sources="open", worker=True):
+                assert not (await online.send("demo/t", "now", anycast=True)).stored
 
     asyncio.run(resume())
     assert payloads(history(node)) == [0, 1, 2]

@@ -117,7 +117,7 @@ def test_open_logs_its_wait_and_gives_up_after_resend_for(server, caplog):
 
 def test_each_anycast_reaches_one_worker(station, node):
     with tidings.open(station.address) as one, tidings.open(station.address) as two:
-        readers = [worker.read("jobs/*", sources="open") for worker in (one, two)]
+        readers = [worker.read("jobs/*", sources="open", worker=True) for worker in (one, two)]
         for number in range(40):
             node.submit("jobs/a", number, anycast=True, ttl=timedelta(minutes=1))
         node.flush()
@@ -127,6 +127,14 @@ def test_each_anycast_reaches_one_worker(station, node):
             for reader in readers
         ]
     assert sorted(shares[0] + shares[1]) == list(range(40))
+
+
+def test_an_anycast_without_a_worker_fails_although_a_reader_watches(node):
+    watcher = node.read("jobs/*", sources="open")
+    with pytest.raises(tidings.NotAccepted, match="no_worker"):
+        node.send("jobs/a", "job", anycast=True)
+    node.send("jobs/a", "news")
+    assert watcher.next_fact(PATIENCE).payload == "news"
 
 
 def test_a_stored_key_keeps_the_id_and_starts_a_later_epoch(station, node, command):

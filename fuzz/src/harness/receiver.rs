@@ -69,8 +69,8 @@ impl Receiver {
             id: 1,
             realm: realm(),
             filter: TOPIC,
-            resume: None,
-        }));
+            resume: None, worker: false,
+}));
         receiver
     }
 

@@ -51,7 +51,8 @@ pub fn step(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) -> bool {
             } else {
                 0
             },
-        }),
+            worker: false,
+}),
         13 => Frame::InterestAck(InterestAck {
             accepted: &accepted,
             to_version: state.announced.saturating_sub(u64::from(a % 4)),

@@ -5,10 +5,11 @@ from functools import partial
 import gen_frames
 import gen_presence
 from cast import NOW, REALM, frame
+from constants import K
 from family import Family
 from model_announcements import ADVERTISED
 from model_cbor import enc
-from model_frames import FRAMES, travels
+from model_frames import FRAMES, WORKER_FORMS, travels
 from model_slow_links import SLOW_LINKS
 from model_station import Json
 
@@ -89,6 +90,7 @@ def family() -> Family:
     for name, answer in answers.items():
         f.accept(name, given(8, "open", enc(answer)), known=True)
     credit_and_history(f)
+    workers(f)
     gen_presence.pages(f, partial(given, gen_presence.PRESENCE, "open"))
     for count in (0, 8, 9):
         listed = given(PEER_LOGS, "open", enc(frame("outstanding", id=1, peers=bytes(32 * count))))
@@ -128,3 +130,17 @@ def credit_and_history(f: Family) -> None:
     checkpoint = enc(frame("checkpoint", **EXAMPLES["checkpoint"][1]))
     f.accept("checkpoint_with_history", given(CREDIT | HISTORY, "open", checkpoint), known=True)
     f.accept("checkpoint_with_only_credit", given(CREDIT, "open", checkpoint), known=False)
+
+
+def workers(f: Family) -> None:
+    """The form for a worker needs its own bit, and the bit of its plain type."""
+    for form, kind in WORKER_FORMS.items():
+        bit, fields = EXAMPLES.get(kind) or (0, gen_frames.GOOD[kind])
+        body = enc(frame(form, **fields))
+        f.accept(form, given(K.workers | bit, "open", body), known=True)
+        f.accept(f"{form}_without_its_bit", given(bit, "open", body), known=False)
+        if bit:
+            f.accept(f"{form}_with_only_workers", given(K.workers, "open", body), known=False)
+        gen_frames.faults(f, partial(given, K.workers | bit), "open", form, fields, FRAMES[form])
+    other = enc(frame("unsubscribe_worker", id=1))
+    f.accept("no_other_type_has_a_worker_form", given(K.workers, "open", other), known=False)

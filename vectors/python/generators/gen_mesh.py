@@ -1,6 +1,7 @@
 """mesh.json: the frames that a station exchanges with its peers."""
 
 from cast import ALICE, REALM, frame, publication
+from constants import K
 from family import Family
 from model_cbor import enc
 from model_mesh import mesh_id
@@ -19,7 +20,7 @@ A, B, C = map(entry_of, "abc")
 class MeshScript(Script):
     """Alice publishes and Bob subscribes at a station whose peers have just connected."""
 
-    def __init__(self, family: Family, peers: str = "p", **config: object) -> None:
+    def __init__(self, family: Family, peers: str = "p", bits: int = 0, **config: object) -> None:
         limits = {"claims_per_peer": 100, "peer_ring_items": 100}
         super().__init__(family, {"peers": [PEERS[name] for name in peers], **limits, **config})
         self.peers = peers
@@ -27,7 +28,8 @@ class MeshScript(Script):
         self.step({"connect": "alice", "seed": 1})
         self.step({"connect": "bob", "seed": 2})
         for name in peers:
-            self.step({"connect": name, "seed": PEERS[name]}, "feed_open")
+            announced = {"capabilities": bits} if bits else {}
+            self.step({"connect": name, "seed": PEERS[name], **announced}, "feed_open")
 
     def send(self, kind: str, *wanted: str, by: str = "p", **fields: object) -> None:
         self.step({"from": by, "hex": enc(frame(kind, **fields)).hex()}, *wanted)
@@ -94,6 +96,7 @@ def family() -> Family:
     f = Family("mesh", "WIRE.md section 9.6: interest, feeds, holes and anycast between stations.")
     for add in (frame_order, names, versions, claims, replays, reading, answers, holes, anycast):
         add(f)
+    workers(f)
     return f
 
 
@@ -311,3 +314,28 @@ def anycast(f: Family) -> None:
         s.event(offset, "event", signed=publication(topic="a", seq=100 + offset, one=1))
     s.publish("a", ROUTED, "event", one=1)
     s.save("anycast_from_a_peer_stays_local_and_has_its_own_pointer")
+
+
+def workers(f: Family) -> None:
+    s = MeshScript(f, bits=K.workers).opened().claim(A)
+    s.publish("a", UNWANTED, one=1)
+    s.send("interest_worker", ACK, add=[A], remove=[], from_version=2, to_version=3)
+    s.publish("a", ROUTED, "event 1", one=1)
+    s.interest((3, 4), [A], [], ACK)
+    s.publish("a", UNWANTED, one=1)
+    s.publish("a", ROUTED, "event 2")
+    s.save("only_the_claim_of_a_worker_attracts_anycast")
+
+    for name, bits, kind, claim, wanted in (
+        ("a_worker_gets_the_anycast_of_a_peer", K.workers, "_worker", "_worker", ["event"]),
+        ("a_watcher_gets_no_anycast_of_a_peer", K.workers, "", "", []),
+        ("a_peer_without_workers_gets_a_plain_claim", 0, "_worker", "", ["event"]),
+        ("a_watcher_gets_the_anycast_of_a_peer_without_workers", 0, "", "", ["event"]),
+    ):
+        s = MeshScript(f, bits=bits).opened()
+        s.step({"connect": "carol", "seed": 6, "capabilities": K.workers})
+        request = {"id": 1, "realm": REALM, "filter": "a", "options": {}}
+        s.send(f"subscribe{kind}", f"interest{claim}", by="carol", **request)
+        s.step({"confirm": "p"}, "subscribed 1:0")
+        s.event(1, *wanted, signed=publication(topic="a", one=1))
+        s.save(name)

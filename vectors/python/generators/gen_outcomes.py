@@ -103,6 +103,7 @@ def family():
         window=1,
     )
     trace("one_is_not_tried_again", *up(0, 1), (one, took(1, 0)), ({"down": 0}, settled(1, "unknown")), (one, took(2, 1)), (answer(1, 2, ROUTED), settled(2, "routed", 2)))
+    trace("one_without_a_worker_is_refused", *up(0), (one, took(1, 0)), (answer(0, 1, NOBODY), settled(1, "refused", "no_worker")))
     trace("one_has_numbers_of_its_own", *up(0), (publish, took(1, 0)), (one, took(2, 0, seq=1)), (publish, took(3, 0, seq=2)), window=3)
     stalled = [*up(0), ({"stall": 0}, [])]
     cancelled = settled(1, "cancelled")

@@ -1,8 +1,9 @@
 """station.json: the frames with which a station answers its nodes."""
 
 from cast import ALICE, BOB, NOW, OTHER, publication
+from constants import K
 from family import Family
-from gen_frames import OPENING
+from gen_frames import GOOD, OPENING
 from model_cbor import enc
 from model_station import Json
 from script import Script, body
@@ -38,7 +39,7 @@ class StationScript(Script):
 
 def family() -> Family:
     f = Family("station", "WIRE.md sections 3.1 and 9: the frames that a station sends.")
-    for add in (directions, order_of_checks, copies, limits, runs, holds):
+    for add in (directions, order_of_checks, copies, limits, runs, holds, workers):
         add(f)
     return f
 
@@ -240,3 +241,24 @@ def holds(f: Family) -> None:
     s.publish(publication(one=1, seq=2), ROUTED, "published queue_full", "event", route="one")
     s.publish(publication(one=1, seq=3), ROUTED, "event", route="one")
     s.save("a_refused_anycast_starts_no_hold")
+
+
+def workers(f: Family) -> None:
+    request = GOOD["subscribe"] | {"id": 1, "filter": "**"}
+    request.pop("resume", None)
+    for name, bits, kind, wanted in (
+        ("a_worker_gets_anycast", K.workers, "subscribe_worker", [ROUTED, "event"]),
+        ("a_watcher_gets_no_anycast", K.workers, "subscribe", [UNWANTED]),
+        ("every_subscription_is_a_worker_without_the_bit", 0, "subscribe", [ROUTED, "event"]),
+    ):
+        s = StationScript(f)
+        s.step({"connect": "carol", "seed": 4, "capabilities": bits})
+        s.step({"from": "carol", "hex": body(kind, **request)}, "subscribed 0:0")
+        s.publish(publication(one=1), *wanted, route="one")
+        s.publish(publication(), ROUTED, "event 1")
+        s.save(name)
+
+    s = StationScript(f)
+    s.step({"from": "bob", "hex": body("subscribe_worker", **request)})
+    s.publish(publication(one=1), UNWANTED, route="one")
+    s.save("subscribe_worker_is_skipped_without_its_bit")

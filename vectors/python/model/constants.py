@@ -108,6 +108,7 @@ class K:
     flow_control = 1
     batch = 4
     resend = 64
+    workers = 262_144
     history = 256
     credit_active_ms = 10_000
     mesh_label = b"TIDINGS-MESH-ID-V1"

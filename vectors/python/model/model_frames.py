@@ -242,6 +242,9 @@ FRAMES = {
 }
 FRAMES["subscribe_tallied"] = dict(FRAMES["subscribe_paced"])
 FRAMES["interest_single"] = dict(FRAMES["interest"])
+# Section 9.15: the plain type of each frame for a worker.
+WORKER_FORMS = {f"{kind}_worker": kind for kind in ("subscribe", "subscribe_paced", "subscribe_tallied", "interest", "interest_single")}
+FRAMES |= {form: dict(FRAMES[kind]) for form, kind in WORKER_FORMS.items()}
 
 CAPABILITY = {"sign_singly": 4, "interest_single": 4, "checkpoint": 32 | 256, "replayed": 256}
 CAPABILITY |= dict.fromkeys(("publish_run", "event_run", "published_run"), 1024)
@@ -294,7 +297,8 @@ def read_frame(data, phase, capabilities=0):
     if phase == "open":
         if kind in HANDSHAKE:
             raise Refused("unexpected_frame")
-        if kind not in FRAMES or kind in CAPABILITY and not CAPABILITY[kind] & capabilities:
+        plain = WORKER_FORMS.get(kind, kind) if capabilities & K.workers else kind
+        if plain in WORKER_FORMS or plain not in FRAMES or plain in CAPABILITY and not CAPABILITY[plain] & capabilities:
             return kind, None
         table = FRAMES[kind]
     else:

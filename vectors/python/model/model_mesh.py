@@ -23,6 +23,7 @@ class Subscription:
     number: int
     pattern: str
     asked_at: int
+    is_worker: bool
     answered: bool = False
 
     def wants(self, topic: str) -> bool:
@@ -53,7 +54,8 @@ class Mesh:
                 self.report_hole(peer, peer.horizon, self.subscriptions)
                 peer.horizon = self.now
         if "connect" in step:
-            link = self.links[step["connect"]] = Link(Who(step["seed"]).id, 0)
+            link = Link(Who(step["seed"]).id, step.get("capabilities", 0))
+            self.links[step["connect"]] = link
             if link.node in self.peers:
                 self.peers[link.node].connect(link, self.mesh)
         elif "disconnect" in step:
@@ -66,8 +68,9 @@ class Mesh:
         elif "from" in step:
             self.receive(self.links[step["from"]], bytes.fromhex(step["hex"]))
         self.answer_subscriptions()
+        workers = {sub.pattern for sub in self.subscriptions if sub.is_worker}
         for peer in self.peers.values():
-            peer.announce({sub.pattern for sub in self.subscriptions})
+            peer.announce({sub.pattern for sub in self.subscriptions}, workers)
         return {"out": self.read_links()}
 
     def read_links(self) -> list[Json]:
@@ -85,13 +88,14 @@ class Mesh:
 
     def receive(self, link: Link, body: bytes) -> None:
         try:
-            kind, frame = read_frame(body, "open")
+            kind, frame = read_frame(body, "open", link.capabilities)
             if link.node in self.peers:
                 self.from_peer(self.peers[link.node], kind, frame)
-            elif kind == "subscribe":
-                self.subscriptions.append(Subscription(link, frame["id"], frame["filter"], self.now))
+            elif frame and kind in ("subscribe", "subscribe_worker"):
+                asked = (frame["id"], frame["filter"], self.now, link.is_worker(kind))
+                self.subscriptions.append(Subscription(link, *asked))
             elif kind == "publish":
-                reached = self.publish(frame["publication"], "direct")
+                reached = self.publish(frame["publication"], None)
                 outcome = "routed" if reached else "no_subscriber"
                 link.send("published", id=frame["id"], outcome=outcome, subscribers=reached)
         except Refused as error:
@@ -105,7 +109,7 @@ class Mesh:
         if since is not None:
             self.report_hole(peer, since, self.subscriptions)
         if kind == "event":
-            self.publish(frame["publication"], "mesh")
+            self.publish(frame["publication"], peer)
 
     def confirm(self, peer: Peer) -> None:
         """The peer accepts every claim that it has received."""
@@ -132,19 +136,23 @@ class Mesh:
         for sub in affected:
             sub.link.send("skipped", id=sub.number, reason="peer_interrupted", **hole)
 
-    def publish(self, signed: Json, via: str) -> int:
+    def publish(self, signed: Json, sender: Peer | None) -> int:
         """Routes a publication and returns the number of subscriptions and peers reached."""
+        via = "mesh" if sender else "direct"
         try:
             wire.verify_publication(signed, NOW + self.now)
         except Refused:
             return 0
         tbs = wire.read_tbs(signed["tbs"], "payload")
-        topic = tbs["topic"]
+        topic, one = tbs["topic"], "one" in tbs
         local = [sub for sub in self.subscriptions if sub.wants(topic)]
         peers = [peer for _, peer in sorted(self.peers.items()) if via == "direct"]
-        active = [peer for peer in peers if peer.claims.match(topic, idle=False)]
-        if "one" in tbs:
-            return self.anycast([*local, *(peer for peer in active if peer.link)], topic, via)
+        active = [peer for peer in peers if peer.claims.match(topic, idle=False, anycast=one)]
+        if one:
+            workers = [sub for sub in local if sub.is_worker]
+            if not workers and sender and not sender.knows_workers:
+                workers = local
+            return self.anycast([*workers, *(peer for peer in active if peer.link)], topic, via)
         if local and signed["tbs"] not in self.delivered:
             self.delivered.add(signed["tbs"])
             self.offset += 1

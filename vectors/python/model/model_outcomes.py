@@ -149,6 +149,8 @@ class Outcomes:
             self.out.append({"refused": "dead_handle"})
 
     def settle(self, ticket, outcome):
+        if self.open[ticket]["route"] == "one" and outcome == ["no_subscriber"]:
+            outcome = ["refused", "no_worker"]
         for station in self.open.pop(ticket)["asked"]:
             link = self.links[station]
             if ticket in link["waiting"]:  # never written, so never answered

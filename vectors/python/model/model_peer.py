@@ -37,10 +37,11 @@ class Claims:
         self.version = 0
         self.held: set[Key] = set()
         self.idle: set[Key] = set()
+        self.workers: set[Key] = set()
         # Claims that the full set in progress has not repeated yet.
         self.stale: set[Key] = set()
 
-    def apply(self, frame: Json) -> bytes:
+    def apply(self, frame: Json, *, worker: bool) -> bytes:
         """Applies an `interest` frame, and returns `accepted` without trailing zero bytes."""
         self.version = frame["to_version"]
         if frame["from_version"] == 0:
@@ -51,6 +52,7 @@ class Claims:
             if len(self.held | {key}) <= self.limit:
                 self.held.add(key)
                 self.idle.discard(key)
+                self.workers = self.workers | {key} if worker else self.workers - {key}
                 self.stale.discard(key)
                 accepted |= 1 << index
         if not frame["add"] and not frame["remove"]:
@@ -58,9 +60,10 @@ class Claims:
             self.stale.clear()
         return accepted.to_bytes((accepted.bit_length() + 7) // 8, "little")
 
-    def match(self, topic: str, *, idle: bool) -> bool:
+    def match(self, topic: str, *, idle: bool, anycast: bool = False) -> bool:
         """Whether a claim covers the topic. Idle claims count only with `idle`."""
         keys = self.held if idle else self.held - self.idle
+        keys = keys & self.workers if anycast else keys
         patterns = [key[1] for key in keys if isinstance(key, tuple) and key[0] == REALM]
         return key_of(entry_of(topic)) in keys or any(
             wire.matches(pattern.encode(), topic.encode()) for pattern in patterns
@@ -72,6 +75,8 @@ class Peer:
         self.node = node
         self.config = config
         self.link: Link | None = None
+        # Whether the latest link has the capability `workers`.
+        self.knows_workers = False
         self.left_at = 0
         self.discard_feed()
         self.sending = False
@@ -84,6 +89,7 @@ class Peer:
         self.sync_due: int | None = None
         # The station's own claims, and the start of the open hole of each.
         self.announced: set[str] = set()
+        self.announced_workers: set[str] = set()
         self.confirmed: set[str] = set()
         self.holes: dict[str, int] = {}
 
@@ -98,6 +104,7 @@ class Peer:
 
     def connect(self, link: Link, mesh: bytes | None) -> None:
         self.link = link
+        self.knows_workers = bool(link.capabilities & K.workers)
         self.claims.version = 0
         fields = {"mesh": mesh and mesh.hex(), "resume": dict(self.position)}
         self.send("feed_open", **{name: value for name, value in fields.items() if value})
@@ -118,11 +125,15 @@ class Peer:
         self.sync_sent, self.sync_due = now, None
         self.send("feed_sync", offset=self.position["offset"])
 
-    def announce(self, patterns: set[str]) -> None:
+    def announce(self, patterns: set[str], workers: set[str]) -> None:
+        """Claims the new filters, and those that have got their first worker."""
         if self.receiving:
-            for pattern in sorted(patterns - self.announced):
-                self.send("interest", add=shown(entry_of(pattern)))
-            self.announced = patterns
+            changed = (patterns - self.announced) | (workers - self.announced_workers)
+            for pattern in sorted(changed):
+                is_worker = self.knows_workers and pattern in workers
+                kind = "interest_worker" if is_worker else "interest"
+                self.send(kind, add=shown(entry_of(pattern)))
+            self.announced, self.announced_workers = patterns, workers
 
     def open_feed(self, run: object, offset: int) -> None:
         self.sending = True
@@ -142,13 +153,15 @@ class Peer:
 
     def receive(self, now: int, kind: str, frame: Json) -> int | None:
         """Handles a frame. Returns the start of a hole if the feed's offsets jump."""
+        worker = kind == "interest_worker" or not self.knows_workers
+        kind = kind.removesuffix("_worker") if self.knows_workers else kind
         self.check_order(kind, frame)
         if kind == "feed_open":
             self.open_feed(None, 0)
         elif kind == "feed_sync":
             self.send("progress", id=1, offset=self.end, behind_ms=0)
         elif kind == "interest":
-            self.interest(frame)
+            self.interest(frame, worker=worker)
         elif kind == "interest_idle":
             self.claims.idle |= set(map(key_of, frame["entries"]))
         elif kind == "interest_wanted":
@@ -173,11 +186,11 @@ class Peer:
         if frame and frame.get("id", 1) != 1:
             raise Refused("unknown_id")
 
-    def interest(self, frame: Json) -> None:
+    def interest(self, frame: Json, *, worker: bool) -> None:
         if frame["to_version"] <= self.claims.version:
             return
         if frame["from_version"] in (0, self.claims.version):
-            accepted = self.claims.apply(frame).hex()
+            accepted = self.claims.apply(frame, worker=worker).hex()
             self.send("interest_ack", accepted=accepted, to_version=frame["to_version"])
         else:
             self.send("interest_wanted")

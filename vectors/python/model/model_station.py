@@ -20,6 +20,8 @@ class Link:
     node: bytes
     capabilities: int
     filters: dict[int, str] = field(default_factory=dict)
+    # Section 9.15: the ids of the subscriptions that are workers.
+    workers: set[int] = field(default_factory=set)
     unread: list[Json] = field(default_factory=list)
     # Section 9.9: the reason and the refused numbers of each held numbering.
     holds: dict[tuple[object, ...], tuple[str, list[int]]] = field(default_factory=dict)
@@ -27,9 +29,13 @@ class Link:
     def send(self, frame_type: str, **fields: object) -> None:
         self.unread.append({"frame_type": frame_type, **fields})
 
+    def is_worker(self, kind: str) -> bool:
+        """Whether a frame of this type subscribes or claims for a worker."""
+        return kind.endswith("_worker") or not self.capabilities & K.workers
+
 
 class Station:
-    """Serves one realm, with at most one subscription per anycast topic."""
+    """Serves one realm, with at most one worker per anycast topic."""
 
     def __init__(self, config: Json) -> None:
         self.config = config
@@ -85,18 +91,22 @@ class Station:
 
     def receive(self, link: Link, body: bytes) -> None:
         try:
-            kind, frame = read_frame(body, "open")
+            kind, frame = read_frame(body, "open", link.capabilities & K.workers)
+            if frame is None:
+                return
             if kind in ANSWERS:
                 raise Refused("unknown_id")
-            if kind in ("interest", "interest_wanted"):
+            if kind in ("interest", "interest_worker", "interest_wanted"):
                 raise Refused("unexpected_frame")
         except Refused as error:
             link.send("goodbye", reason="protocol_error", detail=error.reason)
             return
         if kind == "ping":
             link.send("pong", nonce=frame["nonce"].hex())
-        elif kind == "subscribe":
+        elif kind in ("subscribe", "subscribe_worker"):
             link.filters[frame["id"]] = frame["filter"]
+            if link.is_worker(kind):
+                link.workers.add(frame["id"])
             position = {"run": self.run, "offset": self.offset}
             link.send("subscribed", id=frame["id"], resume={"outcome": "none"}, position=position)
         elif kind == "unsubscribe":
@@ -163,6 +173,7 @@ class Station:
             for link in self.links.values()
             for number, pattern in link.filters.items()
             if wire.matches(pattern.encode(), topic.encode())
+            and (not anycast or number in link.workers)
         ]
         for link, number in subscriptions:
             queued = sum(frame.get("offset") == 0 for frame in link.unread)

@@ -284,6 +284,9 @@ impl Unsettled {
 
     /// The outcome to report.
     pub(super) fn final_outcome(&self) -> Outcome {
+        if self.outgoing.route == Route::One && self.outcome == Outcome::NoSubscriber {
+            return Outcome::Refused(PublishRefusal::NoWorker);
+        }
         if self.resend.is_none() || self.outcome == Outcome::Cancelled {
             return self.outcome;
         }

@@ -144,6 +144,7 @@ impl Upstream {
             realm: subscription.realm,
             filter: &subscription.filter,
             resume: saved.map(|carrier| carrier.position()),
+            worker: subscription.is_worker && to.has_workers(),
         };
         let Some(credit) = credit else {
             return Some(Frame::Subscribe(subscribe));

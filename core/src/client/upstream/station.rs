@@ -8,7 +8,7 @@ use crate::base::time::Now;
 use crate::link::Peer;
 use crate::link::connection::Connection;
 use crate::link::wait::LinkClock;
-use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS, TALLIES};
+use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS, TALLIES, WORKERS};
 use crate::{LinkId, NodeId, StationRef};
 
 /// The station that gets a request.
@@ -62,6 +62,10 @@ impl Target {
 
     pub(super) fn has_tallies(&self) -> bool {
         self.supports(TALLIES)
+    }
+
+    pub(super) fn has_workers(&self) -> bool {
+        self.supports(WORKERS)
     }
 
     pub(super) fn names_peers(&self) -> bool {

@@ -9,7 +9,7 @@ use super::inbox::{Held, KeyedLane};
 use crate::crypto::Signer;
 use crate::inbound::lane::LaneConfig;
 use crate::link::LinkSettings;
-use crate::wire::capability::{BATCH, CREDIT, HISTORY, RECORDS, RULES};
+use crate::wire::capability::{BATCH, CREDIT, HISTORY, RECORDS, RULES, WORKERS};
 use crate::wire::{MIN_MAX_FRAME, Role};
 use crate::{Duration, NodeId, WallMs};
 
@@ -140,8 +140,9 @@ impl<'a, K: AsSigner + ?Sized> Config<'a, K> {
     pub(super) fn capabilities(&self) -> u64 {
         let batches = if self.accepts_batches { BATCH } else { 0 };
         let history = if self.reads_history { FOR_HISTORY } else { 0 };
-        // Without these two, a station disguises every refusal of access as `not_the_publisher`.
-        RECORDS | RULES | batches | history
+        // Without the first two, a station disguises every refusal of access as
+        // `not_the_publisher`. Without the third, it treats every subscription as a worker.
+        RECORDS | RULES | WORKERS | batches | history
     }
 
     /// The settings of a lane whose subscription was first accepted at `accepted_wall`.

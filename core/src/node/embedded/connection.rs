@@ -28,6 +28,8 @@ pub(super) struct Established<'a> {
     pub(super) station: &'a Peer,
     /// Whether both sides have announced what history needs.
     pub(super) has_history: bool,
+    /// Whether the station tells workers from other subscriptions.
+    pub(super) has_workers: bool,
     /// How far the node's wall clock was ahead of the station's in the handshake.
     pub(super) ahead_ms: i64,
 }
@@ -140,6 +142,7 @@ impl<'a> Connection<'a> {
         Some(Established {
             station,
             has_history: self.capabilities() & FOR_HISTORY == FOR_HISTORY,
+            has_workers: self.capabilities() & crate::wire::capability::WORKERS != 0,
             ahead_ms: self.since?.wall.since(station.wall?),
         })
     }

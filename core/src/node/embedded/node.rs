@@ -167,7 +167,24 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
         sources: Sources<'a>,
     ) -> Result<SubscriptionId, Refusal> {
         self.check_subscribe(filter, sources)?;
-        Ok(self.add_subscription(now, realm, filter, sources, None))
+        Ok(self.add_subscription(now, realm, filter, (sources, false), None))
+    }
+
+    /// Like [`subscribe`](Self::subscribe), for a *worker*, which also gets its share of the
+    /// anycasts that match `filter`.
+    ///
+    /// # Errors
+    /// The same as for `subscribe`.
+    #[inline(never)]
+    pub fn subscribe_worker(
+        &mut self,
+        now: Now,
+        realm: RealmId,
+        filter: &'a str,
+        sources: Sources<'a>,
+    ) -> Result<SubscriptionId, Refusal> {
+        self.check_subscribe(filter, sources)?;
+        Ok(self.add_subscription(now, realm, filter, (sources, true), None))
     }
 
     fn check_subscribe(&self, filter: &str, sources: Sources<'_>) -> Result<(), Refusal> {
@@ -184,12 +201,12 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
         now: Now,
         realm: RealmId,
         filter: &'a str,
-        sources: Sources<'a>,
+        (sources, is_worker): (Sources<'a>, bool),
         saved: Option<SavedStation>,
     ) -> SubscriptionId {
         let id = SubscriptionId(self.next_subscription);
         let jitter = Seed::new(self.entropy.draw()).fork("subscribe");
-        let subscription = Subscription::new(id, realm, filter, sources, jitter, saved);
+        let subscription = Subscription::new(id, realm, filter, (sources, is_worker), jitter, saved);
         let added = self.subscriptions.push(subscription).is_ok();
         debug_assert!(added, "check_subscribe checks for room");
         self.next_subscription = id.0.wrapping_add(1);

@@ -75,6 +75,7 @@ pub(super) struct Subscription<'a> {
     realm: RealmId,
     filter: &'a str,
     sources: Sources<'a>,
+    is_worker: bool,
     state: State,
     scope: Scope,
     /// Whether a replay still owes its count. A loss of unknown size explains any shortfall.
@@ -104,7 +105,7 @@ impl<'a> Subscription<'a> {
         id: SubscriptionId,
         realm: RealmId,
         filter: &'a str,
-        sources: Sources<'a>,
+        (sources, is_worker): (Sources<'a>, bool),
         jitter: Rng,
         saved: Option<SavedStation>,
     ) -> Self {
@@ -114,6 +115,7 @@ impl<'a> Subscription<'a> {
             realm,
             filter,
             sources,
+            is_worker,
             state: State::Unsent,
             scope: Scope::Unexpired,
             is_counted: true,
@@ -220,6 +222,7 @@ impl<'a> Subscription<'a> {
             realm: self.realm,
             filter: self.filter,
             resume: self.continuity.position_of(&link.station.id),
+            worker: self.is_worker && link.has_workers,
         };
         if self.scope != Scope::History {
             return Frame::Subscribe(subscribe);

@@ -87,12 +87,18 @@ impl Submission<'_> {
             || self.via == Via::Mesh && crate::call::is_call_topic(self.publication.topic)
     }
 
-    /// The claimants that have a subscriber.
+    /// The claimants that have a subscriber for the publication. For an anycast, that is a worker.
     pub(super) fn active_peers(&self) -> impl Iterator<Item = StationRef> {
-        let all = self.claimants.iter();
-        all.filter_map(|claimant| {
-            (claimant.options.demand == Demand::Active).then_some(claimant.peer)
+        self.peers_with(match self.publication.one {
+            true => Demand::Worker,
+            false => Demand::Active,
         })
+    }
+
+    /// The claimants that have at least this demand.
+    pub(super) fn peers_with(&self, least: Demand) -> impl Iterator<Item = StationRef> {
+        let all = self.claimants.iter();
+        all.filter_map(move |claimant| (claimant.options.demand >= least).then_some(claimant.peer))
     }
 
     /// The peers whose feeds all get the publication. An anycast has none.

@@ -227,8 +227,9 @@ impl Announcer {
 
     /// Sends the changes that are due, as far as the window allows.
     ///
-    /// Only a peer that has `batches` learns which claims need single signatures.
-    pub(super) fn flush(&mut self, now: Instant, batches: bool, mut send: impl FnMut(&Frame<'_>)) {
+    /// Only a peer that has `batches` learns which claims need single signatures, and only one that
+    /// `knows_workers` learns which have a worker.
+    pub(super) fn flush(&mut self, now: Instant, (batches, knows_workers): (bool, bool), mut send: impl FnMut(&Frame<'_>)) {
         let due = self.poll_timeout().is_some_and(|at| at <= now);
         let Some(session) = self.session.as_mut().filter(|_| due) else {
             return;
@@ -243,18 +244,16 @@ impl Announcer {
         }
         while session.in_flight.len() < WINDOW {
             let mut room = MIN_PEER_FRAME as usize - MAX_HEAD;
-            let needs_single = |key: &FilterKey| {
-                batches
-                    && self
-                        .claims
-                        .get(key)
-                        .is_some_and(|claim| claim.options.single)
+            let form = |key: &FilterKey| {
+                let options = self.claims.get(key).map(|claim| claim.options);
+                let ClaimOptions { demand, single } = options.unwrap_or_default();
+                (batches && single, knows_workers && demand == Demand::Worker)
             };
             let removed = take_fitting(&mut session.removed, &mut room);
-            // The entries that one frame adds all need single signatures, or none does.
-            let single = session.changed.first().is_some_and(needs_single);
+            // The frame's type states the options of all entries that it adds.
+            let (single, worker) = session.changed.first().map(form).unwrap_or_default();
             let fitting = take_fitting(&mut session.changed, &mut room).into_iter();
-            let (added, others): (Vec<_>, _) = fitting.partition(|key| needs_single(key) == single);
+            let (added, others): (Vec<_>, _) = fitting.partition(|key| form(key) == (single, worker));
             session.changed.extend(others);
             // One frame without entries ends the full set.
             let empty = removed.is_empty() && added.is_empty();
@@ -279,6 +278,7 @@ impl Announcer {
                 remove: InterestEntries::lend(&removed.iter().map(entry).collect::<Vec<_>>()),
                 to_version: self.version,
                 from_version: core::mem::replace(&mut session.base, self.version),
+                worker,
             }));
             if !idle.is_empty() {
                 send(&Frame::InterestIdle(InterestEntries::lend(&idle)));

@@ -53,8 +53,8 @@ impl Claims {
         (self.version, self.replacing) = (0, false);
     }
 
-    /// Applies a change. `single` says whether its added entries need single signatures.
-    pub(super) fn apply(&mut self, frame: &Interest<'_>, single: bool, limit: usize) -> Update {
+    /// Applies a change, whose added entries get `options`.
+    pub(super) fn apply(&mut self, frame: &Interest<'_>, options: ClaimOptions, limit: usize) -> Update {
         if frame.to_version <= self.version {
             return Update::Late;
         } else if frame.from_version == 0 {
@@ -69,7 +69,7 @@ impl Claims {
         let mut accepted = alloc::vec![0; added.div_ceil(8).min(InterestAck::MAX_BYTES)];
         let mut dropped = added as u64;
         for (index, entry) in frame.add.take(accepted.len() * 8).enumerate() {
-            if self.add(entry, single, limit) {
+            if self.add(entry, options, limit) {
                 accepted[index / 8] |= 1 << (index % 8);
                 dropped -= 1;
             }
@@ -89,7 +89,7 @@ impl Claims {
         }
     }
 
-    fn add(&mut self, entry: InterestEntry<'_>, single: bool, limit: usize) -> bool {
+    fn add(&mut self, entry: InterestEntry<'_>, options: ClaimOptions, limit: usize) -> bool {
         if self.get_mut(entry).is_none() {
             if self.len >= limit {
                 return false;
@@ -102,10 +102,7 @@ impl Claims {
                 self.filters.entry(realm).or_default().entry(filter)
             }
         };
-        claim.options = ClaimOptions {
-            demand: Demand::Active,
-            single,
-        };
+        claim.options = options;
         claim.set = self.set;
         true
     }

@@ -42,8 +42,8 @@ impl Exchange {
                 id,
                 realm,
                 filter,
-                resume,
-            },
+                resume, worker: false,
+},
             limits: CreditLimits {
                 items: most,
                 bytes: most,

@@ -24,7 +24,7 @@ use super::{FEED_ID, MeshEvent, PeerLinks};
 use crate::api::error::LinkError;
 use crate::api::limits::StationLimits;
 use crate::base::time::{Duration, Instant, Now};
-use crate::station::types::{ClaimOptions, FilterKey, Hole, nears_limit};
+use crate::station::types::{ClaimOptions, Demand, FilterKey, Hole, nears_limit};
 use crate::wire::{Event, Frame, InterestAck, Position, Progress, ResumeOutcome, Subscribed};
 use crate::{LinkId, NodeId, RunId, StationRef};
 
@@ -52,6 +52,8 @@ pub(in crate::station) struct Peer {
     pub(super) announcer: Announcer,
     /// Whether the latest link has the capability `batch`.
     pub(super) batches: bool,
+    /// Whether the latest link has the capability `workers`.
+    pub(super) knows_workers: bool,
     /// The exchange of kept logs on the latest link.
     pub(in crate::station) exchange: Exchange,
     /// The digest of the access rules that the peer has sent on its current link.
@@ -77,6 +79,7 @@ impl Peer {
             reader: FeedReader::new(now),
             announcer: Announcer::default(),
             batches: false,
+            knows_workers: false,
             exchange: Exchange::default(),
             rules: None,
             barrier: Barrier::default(),
@@ -159,9 +162,15 @@ impl Peer {
             }
             Frame::FeedSync(offset) => self.feed.handle_sync(offset)?,
             Frame::Interest(interest) | Frame::InterestSingle(interest) => {
-                let single = matches!(frame, Frame::InterestSingle(_));
+                let options = ClaimOptions {
+                    demand: match interest.worker || !self.knows_workers {
+                        true => Demand::Worker,
+                        false => Demand::Active,
+                    },
+                    single: matches!(frame, Frame::InterestSingle(_)),
+                };
                 let before = self.claims.len();
-                match self.claims.apply(&interest, single, self.max_claims) {
+                match self.claims.apply(&interest, options, self.max_claims) {
                     Update::Late => {}
                     Update::OutOfStep => send(&Frame::InterestWanted),
                     Update::Applied { accepted, dropped } => {
@@ -227,7 +236,7 @@ impl Peer {
     }
 
     fn send_due(&mut self, now: Now, mut send: impl FnMut(&Frame<'_>)) {
-        self.announcer.flush(now.mono, self.batches, &mut send);
+        self.announcer.flush(now.mono, (self.batches, self.knows_workers), &mut send);
         if let Some(sync) = self.reader.poll_sync(now, self.barrier.needs_sync()) {
             self.barrier.handle_sync_sent();
             send(&sync);

@@ -105,7 +105,7 @@ pub(super) fn check_failures(checker: &Checker, states: &[State]) -> Vec<Violati
     let mut found = Vec::new();
     for judge in judges(checker) {
         match judge.submission.results.first() {
-            Some((at, Err(error))) if !judge.may_fail(*at) => {
+            Some((at, Err(error))) if !judge.may_fail(*at) && !judge.lacks_worker(error) => {
                 let text = format!("has failed without a cause: {error}");
                 found.push(judge.violation(*at, &text));
             }
@@ -162,6 +162,13 @@ impl<'a> Judge<'a> {
             }
             _ => None,
         }
+    }
+
+    /// Whether the submission is an anycast that a station has admitted without finding a worker.
+    fn lacks_worker(&self, error: &str) -> bool {
+        let admitted = &self.checker.submissions.admitted;
+        error.contains(PublishRefusal::NoWorker.text())
+            && (self.fact()).is_some_and(|it| it.is_anycast && admitted.contains(&it.number()))
     }
 
     /// concepts.md, "Resending": a node resends a publication for up to five minutes, until a

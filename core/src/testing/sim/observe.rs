@@ -267,6 +267,7 @@ impl Run {
         let looked_up = self.net.lookups.source(slot, &wanted);
         let filter = self.plan.topics.filter(wanted.filter);
         let request = Subscribe::new(Keys::realm(), filter, sources)
+            .worker()
             .mode(wanted.mode)
             .on_full(wanted.on_full)
             .queue_capacity(wanted.capacity);

@@ -18,7 +18,7 @@ use crate::code::{OutcomeCode, SkipReason};
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::capability::{
     ADVERTISED, BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PASSES, PEER_LOGS, PRESENCE, RECORDS,
-    RULES, RUNS, SLOW_LINKS, TALLIES,
+    RULES, RUNS, SLOW_LINKS, TALLIES, WORKERS,
 };
 use crate::wire::cbor::{self, Entries, Reader, Value};
 use crate::wire::fields::{self as read, fields};
@@ -92,13 +92,24 @@ impl<'a> Frame<'a> {
     }
 }
 
+/// The frames that a worker's subscription or claim uses. Each has the keys of its plain type.
+const WORKER_TYPES: [&str; 5] = [
+    "interest_single_worker",
+    "interest_worker",
+    "subscribe_paced_worker",
+    "subscribe_tallied_worker",
+    "subscribe_worker",
+];
+
 fn established<'a>(
     frame_type: &'a str,
     entries: Entries<'a>,
     capabilities: u64,
 ) -> Result<Frame<'a>, LinkError> {
     let has = |bit: u64| capabilities & bit != 0;
-    match frame_type {
+    let worker = has(WORKERS) && WORKER_TYPES.contains(&frame_type);
+    let plain_type = frame_type.strip_suffix("_worker").filter(|_| worker);
+    match plain_type.unwrap_or(frame_type) {
         "event" => event(entries),
         "feed_open" => {
             fields!(entries; mesh: b"mesh" => read::bytes, resume: b"resume" => read::position);
@@ -109,7 +120,7 @@ fn established<'a>(
             Ok(Frame::FeedSync(required(offset)?))
         }
         "goodbye" => goodbye(entries),
-        "interest" => interest(entries).map(Frame::Interest),
+        "interest" => interest(entries, worker).map(Frame::Interest),
         "interest_ack" => interest_ack(entries),
         "interest_idle" => {
             fields!(entries; idle: b"entries" => InterestEntries::read);
@@ -126,11 +137,11 @@ fn established<'a>(
         "published" => published(entries),
         "refused" => refused(entries),
         "skipped" => skipped(entries),
-        "subscribe" => subscribe(entries),
+        "subscribe" => subscribe(entries, worker),
         "subscribed" => subscribed(entries),
         "unsubscribe" => only_id(entries).map(Frame::Unsubscribe),
         "sign_singly" if has(BATCH) => only_id(entries).map(Frame::SignSingly),
-        "interest_single" if has(BATCH) => interest(entries).map(Frame::InterestSingle),
+        "interest_single" if has(BATCH) => interest(entries, worker).map(Frame::InterestSingle),
         "put_record" if has(RECORDS) => put_record(entries),
         "record_stored" if has(RECORDS) => record_stored(entries),
         "find_records" if has(RECORDS) => find_records(entries),
@@ -153,9 +164,9 @@ fn established<'a>(
             Ok(Frame::Rules(required(digest)?))
         }
         "checkpoint" if has(CHECKED_POSITIONS | HISTORY) => checkpoint(entries),
-        "subscribe_paced" if has(CREDIT) => subscribe_paced(entries).map(Frame::SubscribePaced),
+        "subscribe_paced" if has(CREDIT) => subscribe_paced(entries, worker).map(Frame::SubscribePaced),
         "subscribe_tallied" if has(TALLIES) => {
-            subscribe_paced(entries).map(Frame::SubscribeTallied)
+            subscribe_paced(entries, worker).map(Frame::SubscribeTallied)
         }
         "credit" if has(CREDIT) => credit(entries),
         "caught_up" if has(CREDIT) => only_id(entries).map(Frame::CaughtUp),
@@ -173,7 +184,7 @@ fn established<'a>(
             Ok(Frame::Advertised)
         }
         "opener" | "challenge" | "connect" | "hello" => Err(LinkError::UnexpectedFrame),
-        unknown => Ok(Frame::Unknown(unknown)),
+        _ => Ok(Frame::Unknown(frame_type)),
     }
 }
 
@@ -253,7 +264,7 @@ fn hello(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
     }
 }
 
-fn subscribe(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+fn subscribe(entries: Entries<'_>, worker: bool) -> Result<Frame<'_>, LinkError> {
     fields!(entries;
         id: b"id" => read::id,
         realm: b"realm" => read::bytes,
@@ -266,12 +277,13 @@ fn subscribe(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         realm: RealmId::new(*required(realm)?),
         filter: required(filter)?,
         resume,
+        worker,
     };
     required(options)?;
     Ok(Frame::Subscribe(frame))
 }
 
-fn subscribe_paced(entries: Entries<'_>) -> Result<SubscribePaced<'_>, LinkError> {
+fn subscribe_paced(entries: Entries<'_>, worker: bool) -> Result<SubscribePaced<'_>, LinkError> {
     fields!(entries;
         id: b"id" => read::id,
         bytes: b"bytes" => read::uint,
@@ -289,6 +301,7 @@ fn subscribe_paced(entries: Entries<'_>) -> Result<SubscribePaced<'_>, LinkError
             realm: RealmId::new(*required(realm)?),
             filter: required(filter)?,
             resume,
+            worker,
         },
         limits: CreditLimits {
             items: required(items)?,
@@ -497,7 +510,7 @@ fn goodbye(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
     }))
 }
 
-fn interest(entries: Entries<'_>) -> Result<Interest<'_>, LinkError> {
+fn interest(entries: Entries<'_>, worker: bool) -> Result<Interest<'_>, LinkError> {
     fields!(entries;
         add: b"add" => InterestEntries::read,
         remove: b"remove" => InterestEntries::read,
@@ -509,6 +522,7 @@ fn interest(entries: Entries<'_>) -> Result<Interest<'_>, LinkError> {
         remove: required(remove)?,
         to_version: required(to_version)?,
         from_version: required(from_version)?,
+        worker,
     })
 }
 

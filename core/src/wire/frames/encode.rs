@@ -39,9 +39,11 @@ impl Frame<'_> {
             Self::FindRecords(_) => "find_records",
             Self::Goodbye(_) => "goodbye",
             Self::Hello(_) => "hello",
+            Self::Interest(frame) if frame.worker => "interest_worker",
             Self::Interest(_) => "interest",
             Self::InterestAck(_) => "interest_ack",
             Self::InterestIdle(_) => "interest_idle",
+            Self::InterestSingle(frame) if frame.worker => "interest_single_worker",
             Self::InterestSingle(_) => "interest_single",
             Self::InterestWanted => "interest_wanted",
             Self::Keepalive { .. } => "keepalive",
@@ -67,8 +69,11 @@ impl Frame<'_> {
             Self::Rules(_) => "rules",
             Self::SignSingly(_) => "sign_singly",
             Self::Skipped(_) => "skipped",
+            Self::Subscribe(frame) if frame.worker => "subscribe_worker",
             Self::Subscribe(_) => "subscribe",
+            Self::SubscribePaced(frame) if frame.subscribe.worker => "subscribe_paced_worker",
             Self::SubscribePaced(_) => "subscribe_paced",
+            Self::SubscribeTallied(frame) if frame.subscribe.worker => "subscribe_tallied_worker",
             Self::SubscribeTallied(_) => "subscribe_tallied",
             Self::Subscribed(_) => "subscribed",
             Self::Unknown(_) => "unknown",
@@ -102,7 +107,7 @@ impl Frame<'_> {
                 w.map(3).text("refusal").text(refusal.text());
                 base(w, self.frame_type());
             }
-            Self::Subscribe(frame) => subscribe(w, frame),
+            Self::Subscribe(frame) => subscribe(w, frame, self.frame_type()),
             Self::SubscribePaced(frame) | Self::SubscribeTallied(frame) => {
                 subscribe_paced(w, frame);
                 base(w, self.frame_type());
@@ -360,7 +365,7 @@ fn connect<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &Connect<'_>) {
     w.text("capabilities").unsigned(frame.capabilities);
 }
 
-fn subscribe<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &Subscribe<'_>) {
+fn subscribe<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &Subscribe<'_>, name: &str) {
     w.map(6 + usize::from(frame.resume.is_some()));
     w.text("id").unsigned(frame.id);
     w.text("realm").bytes(frame.realm.as_bytes());
@@ -369,7 +374,7 @@ fn subscribe<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &Subscribe<'_>) {
         position(w.text("resume"), resume);
     }
     w.text("options").map(0);
-    base(w, "subscribe");
+    base(w, name);
 }
 
 fn subscribe_paced<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &SubscribePaced<'_>) {
@@ -378,6 +383,7 @@ fn subscribe_paced<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &SubscribePac
         realm,
         filter,
         resume,
+        worker: _,
     } = frame.subscribe;
     w.map(9 + usize::from(resume.is_some()) + usize::from(frame.history.is_some()));
     limits(w.text("id").unsigned(id), frame.limits);

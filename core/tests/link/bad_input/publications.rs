@@ -122,6 +122,7 @@ fn every_bad_publication_is_refused_alone_at_a_station() {
         realm: realm(),
         filter: "**",
         resume: None,
+        worker: false,
     });
     assert_eq!(
         reader.frame(&mut station, at(0), &subscribe),

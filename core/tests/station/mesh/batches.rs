@@ -168,8 +168,11 @@ fn a_publication_that_is_too_long_only_by_its_path_is_signed_singly() {
 #[test]
 fn an_old_worker_gets_its_share_of_anycasts() {
     let mut mesh = mesh(2);
-    let (publisher, old) = (mesh.node(&[0]), old_reader(&mut mesh, &[1]));
-    let new = mesh.reader(&[1]);
+    let publisher = mesh.node(&[0]);
+    mesh.batches = Batches::Off;
+    let old = mesh.worker(&[1]);
+    mesh.batches = Batches::Sign;
+    let new = mesh.worker(&[1]);
     mesh.send(publisher, 10, TOPIC, true);
     assert_eq!([old, new].map(|worker| mesh.items(worker).len()), [5, 5]);
 }
@@ -188,7 +191,7 @@ fn a_full_window_makes_a_batching_publisher_wait() {
 #[test]
 fn a_burst_of_anycasts_waits_for_a_worker_until_it_stalls() {
     let mut mesh = mesh(1);
-    let (publisher, worker) = (mesh.node(&[0]), mesh.reader(&[0]));
+    let (publisher, worker) = (mesh.node(&[0]), mesh.worker(&[0]));
     mesh.send(publisher, 200, TOPIC, true);
     assert_eq!(mesh.items(worker).len(), 200);
 

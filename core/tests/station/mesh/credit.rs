@@ -207,8 +207,8 @@ fn a_resumed_subscription_gets_what_its_node_has_seen_before() {
 fn an_anycast_passes_over_a_worker_without_credit() {
     let mut mesh = MeshNet::new(1);
     let [busy, idle, publisher] = [(); 3].map(|()| mesh.node(&[0]));
-    let busy = subscribed(&mut mesh, busy, pausing(1));
-    let idle = subscribed(&mut mesh, idle, pausing(100));
+    let busy = subscribed(&mut mesh, busy, pausing(1).worker());
+    let idle = subscribed(&mut mesh, idle, pausing(100).worker());
     for _ in 0..10 {
         mesh.send(publisher, 1, TOPIC, true);
     }
@@ -260,8 +260,8 @@ fn silent_subscriber(station: &mut Station, limits: CreditLimits) -> Far {
             id: 1,
             realm: realm(),
             filter: TOPIC,
-            resume: None,
-        },
+            resume: None, worker: false,
+},
         limits,
         paced: Pace::Always,
         since: WallMs::new(0),

@@ -7,6 +7,7 @@ mod full;
 mod history;
 pub(crate) mod latest;
 mod peers;
+mod workers;
 mod settings;
 
 use tidings::code::{ObjectFault, PublishRefusal};
@@ -167,7 +168,7 @@ fn a_full_disk_refuses_publications_serves_reads_and_recovers() {
         [Outcome::Refused(PublishRefusal::NotStored)]
     );
     assert!(!mesh.stations[0].status().accepting);
-    let reader = reader(&mut mesh, &[0], open().history(Start::Oldest));
+    let reader = reader(&mut mesh, &[0], open().history(Start::Oldest).worker());
     assert_eq!(mesh.words(reader), with(&[], 1..=3, &["caught_up"]));
     mesh.send(impatient, 1, TOPIC, true);
     assert_eq!(mesh.words(reader), ["1"]);

@@ -190,6 +190,15 @@ impl MeshNet {
         reader
     }
 
+    /// Like [`reader`](Self::reader), for a worker.
+    pub(crate) fn worker(&mut self, stations: &[usize]) -> Reader {
+        let host = self.node(stations);
+        let request = Subscribe::new(realm(), TOPIC, Sources::Open);
+        let worker = self.request(host, request.worker());
+        self.run(1000);
+        worker
+    }
+
     pub(crate) fn send(&mut self, host: usize, count: usize, topic: &str, one: bool) {
         for _ in 0..count {
             let (now, request) = (self.now(), Publish::raw(realm(), topic, vec![0]));

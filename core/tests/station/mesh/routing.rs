@@ -83,7 +83,7 @@ fn a_nodes_copy_is_forwarded_after_a_peers_copy() {
 #[test]
 fn ten_anycasts_land_four_three_three() {
     let mut mesh = MeshNet::new(3);
-    let (workers, publisher) = ([0, 1, 2].map(|n| mesh.reader(&[n])), mesh.node(&[0]));
+    let (workers, publisher) = ([0, 1, 2].map(|n| mesh.worker(&[n])), mesh.node(&[0]));
     mesh.send(publisher, 10, TOPIC, true);
     assert_eq!(workers.map(|worker| mesh.words(worker).len()), [4, 3, 3]);
 }
@@ -92,7 +92,7 @@ fn ten_anycasts_land_four_three_three() {
 fn forwarded_anycasts_do_not_disturb_the_rotation() {
     let mut mesh = MeshNet::new(2);
     let (workers, publishers) = (
-        [0, 1].map(|n| mesh.reader(&[n])),
+        [0, 1].map(|n| mesh.worker(&[n])),
         [0, 1].map(|n| mesh.node(&[n])),
     );
     for _ in 0..4 {
@@ -105,7 +105,7 @@ fn forwarded_anycasts_do_not_disturb_the_rotation() {
 #[test]
 fn a_burst_of_anycasts_waits_for_the_remote_worker() {
     let mut mesh = MeshNet::new(2);
-    let (worker, publisher) = (mesh.reader(&[1]), mesh.node(&[0]));
+    let (worker, publisher) = (mesh.worker(&[1]), mesh.node(&[0]));
     mesh.send(publisher, 200, TOPIC, true);
     assert_eq!(mesh.words(worker).len(), 200);
     mesh.cut(0, 1);
@@ -137,7 +137,7 @@ fn a_broadcast_that_finds_nobody_after_its_hop_is_a_dead_letter() {
 #[test]
 fn a_departed_worker_gets_no_anycast_once_the_peer_knows() {
     let mut mesh = MeshNet::new(2);
-    let (worker, publisher) = (mesh.reader(&[1]), mesh.node(&[0]));
+    let (worker, publisher) = (mesh.worker(&[1]), mesh.node(&[0]));
     let now = mesh.now();
     assert_eq!(mesh.client(worker.0).unsubscribe_all(now), 1);
     mesh.send(publisher, 1, TOPIC, true);
@@ -148,7 +148,7 @@ fn a_departed_worker_gets_no_anycast_once_the_peer_knows() {
     );
     mesh.run(50);
     mesh.send(publisher, 1, TOPIC, true);
-    assert_eq!(mesh.outcomes[1], Outcome::NoSubscriber);
+    assert_eq!(mesh.outcomes[1], Outcome::Refused(PublishRefusal::NoWorker));
     mesh.run(121_000);
     assert_eq!(mesh.stations[0].status().peers[0].claims, 0);
 }

@@ -41,8 +41,8 @@ impl TwinLinks {
                 id: wanted.id,
                 realm: realm(),
                 filter: wanted.filter,
-                resume: None,
-            });
+                resume: None, worker: false,
+});
             let taken = far.frame(&mut nodes.station, now, &subscribe);
             assert_eq!(taken, Ok(Intake::Open));
             far.id

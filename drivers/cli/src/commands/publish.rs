@@ -121,6 +121,9 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     if ledger.no_subscriber.get() > 0 {
         log("some publications had no subscriber. to receive them, start tidings sub first");
     }
+    if ledger.lacked_worker() {
+        log("some anycasts found no worker, and reached nobody. start tidings sub --worker first");
+    }
     result.and(synced).map(|()| ledger.exit())
 }
 

@@ -69,6 +69,9 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
 
     let summary = format!("hears {filter} from {sources}");
     let mut request = Subscribe::new(realm, filter, sources).mode(args.mode.into());
+    if args.worker {
+        request = request.worker();
+    }
     // The reader then also gets the tallies, by which it dates each loss.
     if args.signed || demand.is_some_and(|demand| demand.from.is_some()) {
         request = request.with_conflicts();

@@ -36,7 +36,7 @@ async fn a_station_replaces_a_client_whose_task_has_panicked() {
     let node = Node::builder(generate_key().unwrap());
     let address = station.address();
     let node = node.station(&address).unwrap().start().unwrap();
-    let mut reader = node.subscribe(request("demo/a")).unwrap();
+    let mut reader = node.subscribe(request("demo/a").worker()).unwrap();
     reader.wait_accepted(1, TIMEOUT).await.unwrap();
 
     // The first attempt to make a new client panics too.
@@ -49,7 +49,8 @@ async fn a_station_replaces_a_client_whose_task_has_panicked() {
     publish(&publisher, 0..1).await;
     read_until(&mut reader, "0").await;
     let anycast = async {
-        while publisher.publish(fact(1).one()).await.unwrap() == Outcome::NoSubscriber {
+        let no_worker = Outcome::Refused(tidings::code::PublishRefusal::NoWorker);
+        while publisher.publish(fact(1).one()).await.unwrap() == no_worker {
             sleep(Duration::from_millis(100)).await;
         }
     };

@@ -3,6 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use tidings::call::{Call, CallError};
+use tidings::code::PublishRefusal;
 use tidings::record::{Query, RecordDraft, Statement, Subject};
 use tidings::{Item, Outcome, WallMs};
 use tidings_tokio::generate_key;
@@ -17,15 +18,19 @@ async fn each_anycast_reaches_one_worker_whatever_their_filters() {
     let Some(nats) = Nats::start("") else { return };
     let [a, b] = [(); 2].map(|()| nats.station(&[]));
     let publisher = connect(&a).await;
-    let _other = subscribe(&b, request("demo/a/**")).await;
+    let _other = subscribe(&b, request("demo/a/**").worker()).await;
+    let _watchers = [
+ subscribe(&a, request("demo/a")).await,
+ subscribe(&b, request("**")).await,
+];
     assert_eq!(
         publisher.publish(fact(0).one()).await.unwrap(),
-        Outcome::NoSubscriber
+        Outcome::Refused(PublishRefusal::NoWorker)
     );
 
     let workers = [
-        subscribe(&a, request("*/a")).await,
-        subscribe(&b, request("demo/**")).await,
+        subscribe(&a, request("*/a").worker()).await,
+        subscribe(&b, request("demo/**").worker()).await,
     ];
     let pending: Vec<_> = (0..100)
         .map(|job| publisher.try_publish(fact(job).one()).unwrap())

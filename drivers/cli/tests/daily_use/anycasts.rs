@@ -1,4 +1,5 @@
-//! `sub` prints or reports the anycasts that it holds at its end, because nobody else gets them.
+//! Only `sub --worker` gets anycasts. It prints or reports those that it holds at its end, because
+//! nobody else gets them.
 
 use std::io::{pipe, read_to_string};
 
@@ -8,9 +9,23 @@ use crate::common::{numbers, wait_until};
 use crate::daily_use::site::Site;
 
 #[test]
+fn a_worker_gets_every_job_beside_a_watcher_and_a_job_without_a_worker_fails() {
+    let site = Site::new();
+    let (worker, watcher) = (site.sub("--worker --count 100"), site.sub("--count 1"));
+    site.publish("--one", numbers(0, 100)).exits(0);
+    assert_eq!(worker.exits(0).out(), numbers(0, 100));
+    site.publish("--one", "lost\n")
+        .exits(4)
+        .logged("no_worker")
+        .logged("tidings sub --worker");
+    site.publish("", "news\n").exits(0);
+    assert_eq!(watcher.exits(0).out(), "news\n");
+}
+
+#[test]
 fn a_counted_run_reports_the_anycasts_beyond_its_count() {
     let site = Site::new();
-    for flags in ["--count 1", "--count 1 --resume positions"] {
+    for flags in ["--worker --count 1", "--worker --count 1 --resume positions"] {
         let sub = site.sub(flags);
         // It then reads all of them at once.
         sub.running.signal("-STOP");
@@ -24,7 +39,7 @@ fn a_counted_run_reports_the_anycasts_beyond_its_count() {
 #[ignore = "slow"]
 fn a_stopped_run_prints_the_anycasts_that_are_on_their_way() {
     let site = Site::new();
-    let sub = site.sub("");
+    let sub = site.sub("--worker");
     site.publish("--one", "0\n").exits(0);
     wait_until(|| sub.out() == "0\n");
     sub.running.signal("-STOP");
@@ -39,7 +54,7 @@ fn a_stopped_run_prints_the_anycasts_that_are_on_their_way() {
 fn a_stopped_run_counts_the_anycasts_that_a_full_pipe_has_not_taken() {
     let site = Site::new();
     let (reader, writer) = pipe().unwrap();
-    let sub = site.sub_with("", |command| command.stdout(writer));
+    let sub = site.sub_with("--worker", |command| command.stdout(writer));
     let lines = ("x".repeat(999) + "\n").repeat(100);
     site.publish("--one", lines).exits(0);
     wait_until(|| ioctl_fionread(&reader).unwrap() > 32_000);

@@ -53,7 +53,7 @@ fn workers_at_two_stations_share_jobs_and_the_operator_sees_what_happens() {
     let [a, b] = [a, b].map(|station| station.awaits("connected to 1 of 1 peers"));
     let workers = [&at_a, &at_b].map(|at| {
         site.start(&format!(
-            "sub demo/jobs --from open --count 3 --station {at}"
+            "sub demo/jobs --worker --from open --count 3 --station {at}"
         ))
         .awaits("carried by")
     });

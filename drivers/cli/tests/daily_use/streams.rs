@@ -45,7 +45,7 @@ fn a_signal_at_a_full_pipe_is_a_loss_unless_the_next_run_repeats_the_facts() {
         ("--count 70", "", 1),
         ("--count 200", "", 1),
         ("--resume positions", "", 0),
-        ("--resume anycast", "--one", 1),
+        ("--worker --resume anycast", "--one", 1),
     ] {
         let (reader, writer) = pipe().unwrap();
         let sub = site.sub_with(flags, |command| command.stdout(writer));

@@ -50,6 +50,7 @@ mod subscription;
 mod system;
 mod vectors;
 mod wait;
+pub mod worker_cases;
 
 use std::time::{Duration, Instant};
 

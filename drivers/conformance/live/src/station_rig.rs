@@ -141,10 +141,14 @@ impl Rig {
     }
 
     pub(crate) fn queue(&mut self, publication: &[u8]) {
+        self.queue_to(Route::All, publication);
+    }
+
+    pub(crate) fn queue_to(&mut self, route: Route, publication: &[u8]) {
         self.last_id += 1;
         self.publisher.queue(&Frame::Publish(Publish {
             id: self.last_id,
-            route: Route::All,
+            route,
             publication,
         }));
     }
@@ -193,13 +197,13 @@ impl Rig {
     }
 }
 
-fn subscription(filter: &str, resume: Option<Position>) -> Subscribe<'_> {
+pub(crate) fn subscription(filter: &str, resume: Option<Position>) -> Subscribe<'_> {
     Subscribe {
         id: 1,
         realm: facts::realm(),
         filter,
-        resume,
-    }
+        resume, worker: false,
+}
 }
 
 /// Connects with a new key.

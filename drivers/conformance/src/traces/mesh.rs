@@ -5,12 +5,13 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use tidings::wire::capability::WORKERS;
 use tidings::wire::{FeedOpen, Frame, InterestAck, Position, Role};
 use tidings::{Duration, Now, Station, StationConfig, StationLimits};
 
 use super::exchange::{describe, send};
 use crate::entry::{Fields, Result, intern, key};
-use crate::peer::{self, Peer, advance, decode};
+use crate::peer::{self, Peer, advance};
 
 /// The capability bit `mesh`.
 const MESH: u64 = 2;
@@ -81,10 +82,11 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
 
 impl Remote {
     fn connect(station: &mut Station, step: &Value, is_peer: bool) -> Result<Self> {
+        let announced = step["capabilities"].as_u64().unwrap_or(0);
         let (role, capabilities) = if is_peer {
-            (Role::Station, MESH)
+            (Role::Station, MESH | announced)
         } else {
-            (Role::Node, 0)
+            (Role::Node, announced)
         };
         Ok(Self {
             peer: Peer::dial(
@@ -132,7 +134,7 @@ impl Remote {
         let mut out = Vec::new();
         let early = std::mem::take(&mut self.peer.early);
         for body in [early, self.peer.receive(station, now)?].concat() {
-            match decode(&body)? {
+            match Frame::decode_with(&body, WORKERS)? {
                 Frame::Ping(_) | Frame::InterestIdle(_) => {}
                 Frame::Progress(_) if self.role == Role::Node => {}
                 frame @ Frame::Interest(_) => {
@@ -143,7 +145,7 @@ impl Remote {
                     out.extend(
                         added
                             .iter()
-                            .map(|add| json!({ "frame_type": "interest", "add": add })),
+                            .map(|add| json!({ "frame_type": frame.frame_type(), "add": add })),
                     );
                 }
                 Frame::InterestAck(mut ack) => {

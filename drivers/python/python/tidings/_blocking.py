@@ -70,11 +70,12 @@ class Node(BaseNode):
         value of another type, except keys, and returns what to send instead or raises `TypeError`.
         A numpy `datetime64` becomes ISO 8601 text, a record a dict, and a masked item None.
 
-        It is sealed if a joined group covers the topic. With `anycast`, only one subscriber gets
-        it. `ttl` is 10 minutes by default, at most 1 hour.
+        It is sealed if a joined group covers the topic. With `anycast`, only one reader with
+        `worker=True` gets it. `ttl` is 10 minutes by default, at most 1 hour.
 
-        Raises `NotAccepted` if a station has refused it, or none has answered in time. After
-        `timeout` it raises `TimedOut`, whose `may_arrive` says whether it may still be delivered.
+        Raises `NotAccepted` if a station has refused it, if none has answered in time, or if an
+        anycast has found no worker. After `timeout` it raises `TimedOut`, whose `may_arrive` says
+        whether it may still be delivered.
         After any other `Error`, nothing was sent. An interrupted call may have sent it.
 
         With an outbox, it returns once the fact would survive a power cut, or raises `OutboxFull`.
@@ -129,6 +130,7 @@ class Node(BaseNode):
         resume_from: Position = ...,
         complete: Complete = False,
         complete_from: Since | None = None,
+        worker: bool = False,
         timeout: Duration | None = None,
     ) -> "Reader":
         """Returns a reader of the topics that match `filter`, once a station has accepted it.
@@ -150,10 +152,21 @@ class Node(BaseNode):
         history ends. It must start by `complete_from`, by default at its beginning, and reach
         `complete` if that is a time.
 
+        A `worker` also gets its share of the anycasts. Any other reader gets none.
+
         `timeout` limits the wait for the station's acceptance, and not the reads that follow.
         """
         options = ReadOptions(
-            sources, since, last, until_now, until, resume, resume_from, complete, complete_from
+            sources,
+            since,
+            last,
+            until_now,
+            until,
+            resume,
+            resume_from,
+            complete,
+            complete_from,
+            worker,
         )
         reader = wait(self._node.read(filter, options), timeout)
         return Reader(self._lifetime.adopt(reader), filter)

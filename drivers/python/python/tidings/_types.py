@@ -28,3 +28,4 @@ class ReadOptions(NamedTuple):
     resume_from: Position
     complete: Complete
     complete_from: Since | None
+    worker: bool

@@ -61,6 +61,8 @@ pub(super) enum Output {
 impl Feed {
     /// Creates a feed. The subscription needs `committing` or `resume_from` to yield checkpoints.
     /// The topic's groups or subscribers should exist already.
+    ///
+    /// The feed gets anycasts only if its subscription is a [worker](tidings::Subscribe::worker).
     pub fn new(
         subscription: Subscription,
         topic: &Topic<Delivery>,

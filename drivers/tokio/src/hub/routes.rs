@@ -74,7 +74,8 @@ impl Routes {
     ///
     /// `subscribe` gets the name, realm and filter of each route from the network. It chooses the
     /// accepted publishers, and resumes from the route's stored checkpoint, for example with
-    /// [`CheckpointFile::resume`](crate::CheckpointFile::resume).
+    /// [`CheckpointFile::resume`](crate::CheckpointFile::resume). A route gets anycasts only if it
+    /// adds [`Subscribe::worker`].
     ///
     /// A busy route withholds credit, so its backlog waits at the station. It ends if its
     /// subscription lags all the same. That takes a flood of notices, or another choice of

@@ -53,6 +53,33 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
         sources: Sources<'a>,
         checkpoint: &[u8],
     ) -> Result<SubscriptionId, Refusal> {
+        self.resume_as(now, realm, filter, (sources, false), checkpoint)
+    }
+
+    /// Like [`resume`](Self::resume), for a [worker](Self::subscribe_worker).
+    ///
+    /// # Errors
+    /// The same as for `resume`.
+    #[inline(never)]
+    pub fn resume_worker(
+        &mut self,
+        now: Now,
+        realm: RealmId,
+        filter: &'a str,
+        sources: Sources<'a>,
+        checkpoint: &[u8],
+    ) -> Result<SubscriptionId, Refusal> {
+        self.resume_as(now, realm, filter, (sources, true), checkpoint)
+    }
+
+    fn resume_as(
+        &mut self,
+        now: Now,
+        realm: RealmId,
+        filter: &'a str,
+        (sources, is_worker): (Sources<'a>, bool),
+        checkpoint: &[u8],
+    ) -> Result<SubscriptionId, Refusal> {
         self.check_subscribe(filter, sources)?;
         let id = SubscriptionId(self.next_subscription);
         let saved = checkpoint::read(checkpoint, |lane, from| {
@@ -62,6 +89,6 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
             self.inbox.remove(id);
             return Err(Refusal::BadCheckpoint);
         };
-        Ok(self.add_subscription(now, realm, filter, sources, saved))
+        Ok(self.add_subscription(now, realm, filter, (sources, is_worker), saved))
     }
 }

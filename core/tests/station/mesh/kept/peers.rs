@@ -188,8 +188,8 @@ fn keeping_attracts_no_anycast() {
     let mut mesh = keeping(2, &Store::default());
     let publisher = mesh.node(&[0]);
     mesh.send(publisher, 1, TOPIC, true);
-    assert_eq!(mesh.outcomes, [Outcome::NoSubscriber]);
-    let worker = mesh.reader(&[1]);
+    assert_eq!(mesh.outcomes, [Outcome::Refused(tidings::code::PublishRefusal::NoWorker)]);
+    let worker = mesh.worker(&[1]);
     mesh.send(publisher, 1, TOPIC, true);
     assert_eq!(mesh.words(worker), ["2"]);
     assert_eq!([0, 1].map(|host| store(&mut mesh, host).len()), [0; 2]);

@@ -42,7 +42,7 @@ fn anycast_needs_permission_on_both_sides() {
         .may_subscribe(realm(), TOPIC, only(2));
     let mut mesh = MeshNet::of([member(0, 1).rules(rules)]);
     let writer = mesh.node(&[0]);
-    let [worker, stranger] = [0, 0].map(|station| mesh.reader(&[station]));
+    let [worker, stranger] = [0, 0].map(|station| mesh.worker(&[station]));
     assert_eq!(outcome(&mut mesh, worker.0, true), NOT_PERMITTED);
     mesh.send(writer, 4, TOPIC, true);
     assert_eq!(mesh.words(worker), ["1", "2", "3", "4"]);

@@ -4,7 +4,7 @@
 use clap::ValueEnum;
 use tidings_live_cases::profiles::{Kind, optional_cases};
 use tidings_live_cases::{
-    Case, credit_cases, history_cases, publisher_cases, rig, run_cases, station_cases, station_rig,
+    Case, credit_cases, history_cases, publisher_cases, rig, run_cases, station_cases, station_rig, worker_cases,
 };
 
 use crate::terminal::exit::Failure;
@@ -79,6 +79,7 @@ pub(super) fn station_cases(
     match profile {
         None => Ok([
             station_cases::ALL,
+            worker_cases::ALL,
             credit_cases::ALL,
             run_cases::FOR_STATIONS,
             history_cases::ALL,

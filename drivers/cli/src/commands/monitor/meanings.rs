@@ -13,10 +13,10 @@ pub(crate) fn meaning(name: &str) -> Option<&'static str> {
         "batch_signed" => "Accepted publications that had a batch signature",
         "build_info" => "1, with the version of the station as a label",
         "clock_jumps" => "Times that the host was suspended or its wall clock was changed",
-        "dead_letters" => "Anycast publications that reached no subscriber",
+        "dead_letters" => "Anycast publications that reached no worker",
         "dead_letters_discarded" => "Dead letters that left the queue unread",
         "dead_letters_misrouted_anycast" => {
-            "Anycast publications from peers that no subscriber here could take"
+            "Anycast publications from peers that no worker here could take"
         }
         "dead_letters_no_subscriber" => {
             "Publications that had no subscriber, including those that a peer sent here"

@@ -147,6 +147,11 @@ impl Ledger {
         }
     }
 
+    /// Whether the last refusal is that of an anycast without a worker.
+    pub(super) fn lacked_worker(&self) -> bool {
+        self.last_refusal.get() == Some(PublishRefusal::NoWorker)
+    }
+
     /// Whether the last refusal points to a wrong clock.
     pub(super) fn was_refused_for_time(&self) -> bool {
         matches!(

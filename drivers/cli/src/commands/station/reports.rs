@@ -114,6 +114,9 @@ impl ReportLog {
                 "a log will reach its size before its age"
             }
             DiagnosticCode::NearLimit => "limit nearly reached",
+            DiagnosticCode::OnlyReaders => {
+                "an anycast reached nobody, because no reader of its topic has --worker"
+            }
             DiagnosticCode::NodeClock => "a node connected whose clock differs",
             DiagnosticCode::ClockJumped if !report.reason.is_empty() => CLOCK_WARNING,
             _ => return,

@@ -30,6 +30,7 @@ const NOTHING: Frame<'_> = Frame::Pong(&[0xff; 16]);
 
 /// A case, a part of its failure, and the fault.
 const FAULTS: &[(&str, &str, Fault)] = &[
+    ("workers", "no_subscriber", take_everybody_for_a_worker),
     ("credit_items", "no event beyond", ignore_limits),
     ("credit_items", "fact 3", ignore_grants),
     ("credit_items", "fact 7", stop_at_a_lower_limit),
@@ -243,6 +244,12 @@ fn is_fact(frame: &Frame<'_>, text: &[u8; 6]) -> bool {
 
 fn has_text(bytes: &[u8], text: &[u8; 6]) -> bool {
     bytes.windows(6).any(|part| part == text)
+}
+
+fn take_everybody_for_a_worker(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Subscribe(request) = frame {
+        request.worker = true;
+    }
 }
 
 fn ignore_limits(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
