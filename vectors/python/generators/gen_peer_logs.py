@@ -1,4 +1,4 @@
-"""peer_logs.json and history_reader.json: outstanding peers, and the gap `damaged`."""
+"""peer_logs.json and history_reader.json: outstanding peers, and the reasons of gaps."""
 
 from cast import NOW, REALM, Who, publication
 from family import Family
@@ -178,5 +178,15 @@ def readers() -> Family:
         s = reader(f, capabilities=capabilities)
         ages = {"from": 0, "to": 0}
         s.send(0, [body("skipped", id=1, count=count, reason="overrun", **ages)], f"gap {reason}")
+        s.save(name)
+
+    for name, peer, reason in (
+        ("the_peer_of_all_ones_is_a_restore", b"\xff" * 32, "restored"),
+        ("the_peer_of_all_zeros_is_no_restore", bytes(32), "peer_interrupted"),
+        ("a_named_peer_is_no_restore", Who(5).id, "peer_interrupted"),
+    ):
+        s = reader(f)
+        hole = {"from": 0, "to": 0, "count": 0, "reason": "peer_interrupted", "peer": peer}
+        s.send(0, [body("skipped", id=1, **hole)], f"gap {reason}")
         s.save(name)
     return f

@@ -159,7 +159,10 @@ class HistoryReader:
         return {"out": out}
 
     def gap_reason(self, frame: Json) -> str:
-        assert frame["reason"] == "overrun" and len(self.carriers) == 1
+        assert len(self.carriers) == 1
+        if frame["reason"] == "peer_interrupted":
+            return "restored" if frame["peer"] == b"\xff" * 32 else "peer_interrupted"
+        assert frame["reason"] == "overrun"
         has_own_log = self.capabilities & K.history and not self.capabilities & CHECKED_POSITIONS
         return "damaged" if has_own_log and frame["count"] == 0 else "station_skipped"
 

@@ -157,7 +157,6 @@ impl<'a> Account<'a> {
             && self.is_after_start(published, known)
             && world.must_admit(self.request, fact, due)
             && !has_expired()
-            && !world.may_have_undone(known, due)
             && !(self.request.mode == Mode::LatestOnly && self.is_replaced(known))
     }
 
@@ -239,8 +238,8 @@ impl<'a> Account<'a> {
         next.or_else(greatest).map_or(0, |it| it.fact.seq)
     }
 
-    /// "The end of a run, or a whole run": after a station is restored from a backup, a subscriber
-    /// that had read the lost entries gets a `gap`. In a mesh, it may have had them from a peer.
+    /// history.md: after a station is restored from a backup, even a subscriber that had read the
+    /// lost entries gets a `gap`. In a mesh, it may have had them from a peer.
     fn check_restore(&self) -> Option<Violation> {
         let (checker, world) = (self.checker, &self.checker.world);
         let (backup, restored) = world.restores().last()?;

@@ -422,8 +422,7 @@ impl World {
 
     /// Whether a restore may have removed a fact by `date`.
     ///
-    /// "The end of a run, or a whole run": a station that is restored from a backup loses
-    /// publications without knowing.
+    /// That explains a notice or a view's older value. A reader is still owed the fact or a gap.
     pub(super) fn may_have_undone(&self, known: &Known, date: WallMs) -> bool {
         self.restores().any(|(backup, restored)| {
             restored <= date

@@ -312,6 +312,23 @@ fn a_reader_that_had_read_beyond_a_backup_gets_a_gap() {
 }
 
 #[test]
+fn a_fact_that_a_restore_has_removed_needs_a_gap() {
+    let rules = |has_gap| {
+        let mut record = Record::kept();
+        let backup = record.date;
+        record.wait(1);
+        let [fact] = record.publish(PUMP);
+        record.wait(1);
+        record.fault(Fault::Restore(backup));
+        if has_gap {
+            record.notify(gap(&fact, GapReason::Restored));
+        }
+        record.rules()
+    };
+    assert_eq!((rules(true), rules(false)), (vec![], vec![6]));
+}
+
+#[test]
 fn a_drop_at_a_limit_needs_that_limit_to_be_near() {
     type Change = fn(&mut ClientLimits);
     let cases: [(DropReason, Change); 8] = [

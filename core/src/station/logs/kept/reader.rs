@@ -269,6 +269,9 @@ impl Reader {
         }
         if to.owes_end && is_caught_up && log.is_all_committed {
             to.owes_end = false;
+            // The peer's position must pass the entries that it is not owed. Otherwise their
+            // removal would make its resume fail, although it has missed nothing.
+            self.write_progress(to, log, out);
             out.log_end(to);
         }
         Written {

@@ -1,5 +1,6 @@
 //! A backup is complete or absent.
 
+mod fixtures;
 mod restores;
 
 use std::fs;

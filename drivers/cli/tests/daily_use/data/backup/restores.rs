@@ -39,7 +39,7 @@ fn gaps(site: &Site, flags: &str) -> Vec<String> {
 }
 
 impl Kept {
-    fn gaps(&self, site: &Site, flags: &str) -> Vec<String> {
+    pub(super) fn gaps(&self, site: &Site, flags: &str) -> Vec<String> {
         gaps(site, &format!("demo/a --from open {} {flags}", self.at))
     }
 
@@ -246,6 +246,7 @@ fn values_that_a_station_has_missed_give_a_gap_until_they_are_written_again() {
         wait_until(|| mesh.gaps(&b.1, "--last") == ["peer_interrupted"]);
         std::thread::sleep(std::time::Duration::from_millis(1500));
     }
+    assert_eq!(mesh.gaps(&mesh.a.1, "--last"), NO_GAP);
     mesh.set("new");
     wait_until(|| mesh.gaps(&b.1, "--last").is_empty());
 }
