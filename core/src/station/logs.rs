@@ -21,6 +21,7 @@ mod milestones;
 mod output;
 mod piece;
 mod rings;
+mod room;
 mod usage;
 
 use alloc::vec::Vec;
@@ -35,6 +36,7 @@ pub use self::kept::{LogReader, LogWriter};
 pub(super) use self::output::{Output, OutputCounts};
 pub use self::piece::Piece;
 pub(super) use self::rings::Rings;
+pub(super) use self::room::Room;
 use self::usage::Usage;
 use crate::api::limits::{MemoryReport, StationLimits};
 use crate::backbone::Request;
@@ -233,13 +235,13 @@ impl Logs {
             .collect()
     }
 
-    /// Whether every durable log accepts publications at present.
+    /// Whether every durable log accepts all publications at present.
     pub(super) fn are_available(&self) -> bool {
-        self.external.iter().all(ExternalLog::is_writable)
+        self.external.iter().all(ExternalLog::accepts_all)
             && self
                 .kept
                 .iter()
-                .all(|log| log.is_writable() && log.has_room())
+                .all(|log| log.is_writable() && !log.status().is_full)
     }
 
     pub(super) fn poll_request(&mut self) -> Option<Request> {

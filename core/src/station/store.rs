@@ -39,10 +39,12 @@ pub struct Retention {
     /// The size of the store, in bytes. Default 4 GiB, at least 1 MiB. The station refuses a
     /// publication above seven eighths of it.
     pub bytes: u64,
-    /// Whether a store that has reached `bytes` refuses publications as `not_stored`, and removes
-    /// entries only by their age. Default `false`.
+    /// Whether a full store refuses publications as `not_stored`, and removes entries only by their
+    /// age. Default `true`. Otherwise, it removes its oldest entries at `bytes`.
     ///
-    /// The last publication, and what peers have accepted, can take the store above that size.
+    /// A refusing store is full at seven eighths of `bytes`. It reserves the rest for publishers
+    /// that have stored less than 1/64 of `bytes` since midnight UTC. The last publication, and
+    /// what peers have accepted, can take it above that size.
     pub refuses_when_full: bool,
 }
 
@@ -57,7 +59,7 @@ impl Default for Retention {
         Self {
             age: Duration::from_secs(24 * 60 * 60),
             bytes: 4 << 30,
-            refuses_when_full: false,
+            refuses_when_full: true,
         }
     }
 }
@@ -296,7 +298,7 @@ pub struct KeptRealm {
     pub extent: Extent,
     /// Whether the last commit succeeded. If not, the station refuses the realm's publications.
     pub is_writable: bool,
-    /// Whether the station refuses the realm's publications because of
+    /// Whether the station refuses some or all of the realm's publications because of
     /// [`Retention::refuses_when_full`].
     pub is_full: bool,
     /// The number of commits that stored entries since the station started.

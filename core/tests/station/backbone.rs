@@ -7,6 +7,7 @@ mod history;
 mod idle;
 mod passes;
 mod quotas;
+mod reserve;
 mod starting;
 mod transfer;
 

@@ -55,6 +55,7 @@ pub struct Backbone {
     keep_bytes: Option<u64>,
     only_grows: bool,
     refuses_when_full: Option<bool>,
+    evicts_by_default: bool,
     waits: bool,
     health: Health,
 }
@@ -82,6 +83,7 @@ impl Backbone {
             keep_bytes: None,
             only_grows: false,
             refuses_when_full: None,
+            evicts_by_default: false,
             waits: false,
             health: Health::default(),
         })
@@ -134,7 +136,7 @@ impl Backbone {
         self
     }
 
-    /// The size at which a realm's stream removes its oldest entries: at least 1 MiB.
+    /// The size limit of a realm's stream: at least 1 MiB.
     ///
     /// The station also sets this on existing streams. JetStream reserves that much storage for
     /// each. By default, a new stream has no limit and an existing one keeps its own.
@@ -148,13 +150,19 @@ impl Backbone {
         self.keep_bytes(bytes)
     }
 
-    /// Whether a stream that has reached its size refuses publications as `not_stored`, and removes
-    /// entries only by their age.
+    /// Whether a full stream [refuses](tidings::store::Retention::refuses_when_full) publications
+    /// as `not_stored`, instead of removing its oldest entries.
     ///
-    /// The station also sets this on existing streams. By default, a new stream removes its oldest
-    /// entries, and an existing one keeps its own policy.
+    /// The station also sets this on existing streams, which remember it. By default, only the
+    /// stream of a [kept](Self::keep) realm refuses. One that has evicted without anybody choosing
+    /// that goes on doing so only if it is full already.
     pub fn refuse_when_full(mut self, refuse: bool) -> Self {
         self.refuses_when_full = Some(refuse);
+        self
+    }
+
+    pub(crate) fn evict_by_default(mut self) -> Self {
+        self.evicts_by_default = true;
         self
     }
 
@@ -401,6 +409,7 @@ impl Backbone {
             keep_bytes: (self.keep_bytes).map(|bytes| bytes.try_into().unwrap_or(i64::MAX)),
             only_grows: self.only_grows,
             refuses_when_full: self.refuses_when_full,
+            evicts_by_default: self.evicts_by_default,
         };
         let link = self.link().await?;
         Ok((Api { link }, layout))

@@ -15,9 +15,9 @@ use crate::bookmark::Bookmark;
 use crate::consumer::Consumer;
 use crate::fault::{Attempt, Fault};
 use crate::layout::Description;
-use crate::state;
 use crate::stream::{LONG_PAUSE, Stream};
 use crate::transfer::{Streams, TransferError, inspect};
+use crate::{policy, state};
 
 /// The stream of a realm.
 #[derive(Debug)]
@@ -26,6 +26,10 @@ pub struct LogDownload {
     pub entries: Download,
     /// Its limits.
     pub retention: Retention,
+    /// Whether it refuses publications when it is full, once a station keeps its realm.
+    pub refuses_if_kept: bool,
+    /// Whether the operator has sealed it in NATS, so that it can never get another entry.
+    pub is_sealed: bool,
     /// Its identity.
     pub bookmark: Bookmark,
     /// If its newest messages are unreadable, the time of the last one.
@@ -45,6 +49,8 @@ impl Streams {
         let extent = state::extent(&info.state);
         Ok(LogDownload {
             retention: state::retention(&info.config),
+            refuses_if_kept: policy::refuses_if_kept(&info),
+            is_sealed: info.config.sealed,
             bookmark: Bookmark::at_end_of(&info),
             damaged_until: (entries.end.max(extent.removed) < extent.last)
                 .then_some(extent.last_at),

@@ -17,10 +17,14 @@
 //! refuses any other description, except that of an upload. An empty message in a record stream
 //! asks the stations to read that stream again.
 //!
-//! Streams use file storage, the retention policy `limits` and the discard policy `old`. Stations
-//! keep an operator's changes to a log's limits, unless `keep`, `keep_bytes` or `keep_full` replace
-//! them. They refuse a record stream that could discard a revocation: one in memory, with
-//! `persist_mode: async`, with a lower `max_age`, or with a limit that removes old messages.
+//! Streams use file storage and the retention policy `limits`. The discard policy is `new` for a
+//! kept realm, and otherwise `old`. A log whose policy is settled has a `max_msgs`, by default
+//! 10^12 (see `policy.rs`).
+//!
+//! Stations keep an operator's changes to a log's limits, unless `keep`, `keep_bytes` or
+//! `keep_full` replace them. They refuse a record stream that could discard a revocation: one in
+//! memory, with `persist_mode: async`, with a lower `max_age`, or with a limit that removes old
+//! messages.
 //!
 //! # Entries
 //!
@@ -88,7 +92,7 @@ use bytes::Bytes;
 use tidings::backbone::Entry;
 use tidings::{RealmId, WallMs, topic};
 
-use crate::size;
+use crate::{policy, size};
 
 /// The start of a new stream's description. Any change to the stored data needs a new number.
 const VERSION: &str = "tidings layout 1";
@@ -115,6 +119,8 @@ pub(crate) struct Layout {
     /// Whether a log with more room than `keep_bytes` keeps it.
     pub(crate) only_grows: bool,
     pub(crate) refuses_when_full: Option<bool>,
+    /// Whether a kept log evicts if neither `refuses_when_full` nor its stream says otherwise.
+    pub(crate) evicts_by_default: bool,
 }
 
 /// Whether a station allows batch signatures. Clones share the answer.
@@ -251,7 +257,10 @@ impl Layout {
         log.age = age;
         log.config.max_bytes = self.keep_bytes.unwrap_or_default();
         log.holds_records = false;
-        log.config.discard = log.discard().unwrap_or_default();
+        let default = age.map(|_| !self.evicts_by_default);
+        if let Some(refuses) = self.refuses_when_full.or(default) {
+            (log.config.discard, log.config.max_messages) = (discard(refuses), policy::STATED);
+        }
         log
     }
 
@@ -359,14 +368,6 @@ impl Wanted {
             false => bytes > 0 && bytes != found.max_bytes,
         };
         changes.then_some(bytes)
-    }
-
-    /// What a log must do at its size, if the settings say so.
-    pub(crate) fn discard(&self) -> Option<DiscardPolicy> {
-        self.layout
-            .refuses_when_full
-            .filter(|_| self.is_log())
-            .map(discard)
     }
 
     /// Whether a realm is kept forever, but its stream removes entries at its size.

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::api::{Api, insist};
 use crate::fault::{Attempt, Fault};
 use crate::layout::Wanted;
+use crate::policy;
 
 pub(crate) async fn get_or_create(api: &Api, wanted: &Wanted) -> Attempt<Info> {
     if let Some(info) = get(api, wanted).await? {
@@ -75,10 +76,7 @@ pub(crate) async fn apply_limits(api: &Api, wanted: &Wanted, found: Info) -> Att
             .new_size(&found.config)
             .map(|bytes| ("max_bytes", json!(bytes))),
     );
-    let discard = wanted
-        .discard()
-        .filter(|policy| *policy != found.config.discard);
-    changes.extend(discard.map(|policy| ("discard", json!(policy))));
+    changes.extend(policy::changes(wanted, &found));
     let before = found.config.max_age;
     let age = wanted.age.map(|age| age.given(before));
     if let Some(age) = age.filter(|age| ![before, Duration::MAX].contains(age)) {

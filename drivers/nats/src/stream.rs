@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use async_nats::jetstream::ErrorCode;
@@ -58,8 +58,6 @@ pub(crate) struct Stream {
     lacks_replicas: Arc<AtomicBool>,
     /// Whether the stream was ever found, so that its absence means a deletion.
     was_found: Arc<AtomicBool>,
-    /// The length of a message for which a full log had no room, or 0.
-    refused_len: Arc<AtomicUsize>,
 }
 
 impl Stream {
@@ -74,7 +72,6 @@ impl Stream {
             noted_end: Arc::default(),
             lacks_replicas: Arc::default(),
             was_found: Arc::default(),
-            refused_len: Arc::default(),
         }
     }
 
@@ -277,24 +274,15 @@ impl Stream {
                 "a message exceeds {limit} bytes; raise max_payload, and restart the station"
             )));
         }
-        // A short message may still fit, but it must not make a full log look healthy.
-        if let len @ 1.. = self.refused_len.load(Relaxed) {
-            self.check_room(len).await?;
-        }
         let len = bytes.len();
         let published = self.api.publish(self.wanted.subject(), bytes).await;
-        if self.wanted.is_log() && matches!(&published, Err(fault) if fault.kind == Kind::Full) {
-            self.check_room(len).await?;
+        if self.wanted.is_log()
+            && matches!(&published, Err(fault) if fault.kind == Kind::Full)
+            && let Some(refusal) = size::refusal(&self.info().await?, len)
+        {
+            return Err(refusal);
         }
         published.inspect(|()| self.succeeded("append to"))
-    }
-
-    /// Fails if the stream refuses a message of `len` bytes for its size, and remembers that.
-    async fn check_room(&self, len: usize) -> Attempt<()> {
-        let refusal = size::refusal(&self.info().await?, len);
-        self.refused_len
-            .store(refusal.as_ref().map_or(0, |_| len), Relaxed);
-        refusal.map_or(Ok(()), Err)
     }
 
     pub(crate) async fn consumer(&self, from: u64) -> Attempt<Consumer> {

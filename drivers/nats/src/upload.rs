@@ -20,10 +20,10 @@ use crate::api::{Api, retry};
 use crate::fault::{Attempt, Fault, Kind, taken_over};
 use crate::layout::{self, DATE_BYTES, Description, MAX_AGE};
 use crate::records::stream_of;
-use crate::setup;
 use crate::stream::Stream;
 use crate::transfer::{Streams, TransferError, inspect};
 use crate::unfinished::Settings;
+use crate::{policy, setup};
 
 /// The most messages that wait for their acknowledgement.
 const WINDOW: usize = 512;
@@ -221,8 +221,8 @@ impl Upload {
         let mut changes = vec![
             ("subjects", json!([self.stream.wanted().subject()])),
             ("description", json!(description.to_string())),
-            ("discard", json!(layout::discard(limits.refuses_when_full))),
         ];
+        changes.extend(policy::fields(&info.config, limits.refuses_when_full));
         changes.extend(setup::age_fields(&info.config, limits.age.min(MAX_AGE)));
         self.stream.update(&changes).await.map(drop)
     }

@@ -54,7 +54,14 @@ impl Station {
     pub(crate) fn handle_log_state(&mut self, now: Now, realm: RealmId, state: LogState) {
         let now = self.advance_clock(now);
         if let Some(log) = self.logs.external(&realm) {
-            log.handle_state(now.mono, state);
+            let was_full = log.is_full();
+            let report = log.handle_state(now.mono, state);
+            let has_new_room = was_full && !log.is_full();
+            self.apply(now, Vec::from_iter(report));
+            if has_new_room {
+                self.release(Wait::Log);
+                self.retry_parked(now);
+            }
         }
     }
 

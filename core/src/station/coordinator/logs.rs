@@ -17,7 +17,7 @@ use crate::base::time::Now;
 use crate::code::{CloseReason, DiagnosticCode, PublishRefusal, SubscribeRefusal};
 use crate::link::connection::Ending;
 use crate::station::flow::Wait;
-use crate::station::logs::{Effect, LogId};
+use crate::station::logs::{Effect, LogId, Room};
 use crate::station::types::{CursorId, Origin, Queue, Rejection, TopicId};
 use crate::store::{Event, Request};
 use crate::wire::{Frame, Publication, Via};
@@ -61,17 +61,24 @@ impl Station {
         let Some(log) = log.filter(|_| input.via == Via::Direct) else {
             return Ok(());
         };
-        if !log.has_room() {
+        let publisher = &input.publication.publisher;
+        // The station's own publications may use the reserve, and have no quota.
+        let is_own = input.origin.is_none();
+        let has_room = match log.room_for(input.publication.bytes.len()) {
+            Room::ForAll => true,
+            Room::Reserve(ration) => {
+                is_own || log.usage().stored_today(now.wall, publisher) < ration
+            }
+            Room::ForNobody => false,
+        };
+        if !has_room {
             return Err(PublishRefusal::NotStored.into());
         }
         if !log.has_room_for_value(&input.publication) {
             self.report_quota(now, input, "kept_values_full");
             return Err(PublishRefusal::NotStored.into());
         }
-        // The station's own publications have no quota.
-        if input.origin.is_some()
-            && let Err(exceeded) = log.usage().check(now.wall, &input.publication.publisher)
-        {
+        if !is_own && let Err(exceeded) = log.usage().check(now.wall, publisher) {
             if exceeded.is_first {
                 self.report_quota(now, input, "quota_used");
             }

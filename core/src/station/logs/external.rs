@@ -23,6 +23,7 @@ mod recount;
 mod resume;
 mod scan;
 mod search;
+mod size;
 mod state;
 mod summary;
 mod transfer;
@@ -38,11 +39,13 @@ use self::readers::Readers;
 use self::recount::Recount;
 pub(super) use self::scan::Scan;
 use self::search::Answered;
+use self::size::Size;
 pub use self::state::LogState;
 pub use self::transfer::{StreamReader, StreamWriter};
 use super::effect::Effect;
 use super::interface::{DurableLog, Log, Written};
 use super::output::Output;
+use super::room::Room;
 use super::usage::Usage;
 use crate::RealmId;
 use crate::backbone::{Entry, Request};
@@ -108,7 +111,11 @@ pub(in crate::station) struct ExternalLog {
     /// Whether the scan had the last turn to read. If so, a waiting subscriber goes next.
     scanned_last: bool,
     is_available: bool,
+    /// Whether the store has taken an entry since it last refused one for lack of room.
     has_room: bool,
+    size: Size,
+    /// Whether the operator was last told that the log is full.
+    is_reported_full: bool,
     budget: usize,
     /// Differs between stations, so that one heartbeat usually serves them all.
     heartbeat: Duration,
@@ -150,6 +157,8 @@ impl ExternalLog {
             scanned_last: false,
             is_available: true,
             has_room: true,
+            size: Size::default(),
+            is_reported_full: false,
             budget,
             heartbeat: HEARTBEAT - Duration::from_millis(4 * u64::from(entropy.draw()[0])),
             deadline: now,
@@ -161,8 +170,27 @@ impl ExternalLog {
         }
     }
 
-    pub(super) fn is_writable(&self) -> bool {
+    fn is_writable(&self) -> bool {
         self.is_available && self.has_room
+    }
+
+    pub(super) fn accepts_all(&self) -> bool {
+        self.is_available && !self.lacks_room()
+    }
+
+    /// Whether the store or the station refuses publications because the log is full.
+    fn lacks_room(&self) -> bool {
+        !self.has_room || self.size.is_full()
+    }
+
+    /// Tells the operator if the log has become full, or has room again.
+    fn report_room(&mut self) -> Option<Effect> {
+        let is_full = self.lacks_room();
+        let was_full = core::mem::replace(&mut self.is_reported_full, is_full);
+        (is_full != was_full).then(|| match is_full {
+            true => self.usage.report(DeliveryInterrupted, "backbone_full"),
+            false => Effect::Report(DeliveryResumed, "backbone_available"),
+        })
     }
 
     /// Prepares for an append, which the log must answer in time.
@@ -212,10 +240,8 @@ impl ExternalLog {
             self.readers
                 .handle_synced(now, u64::MAX, end, &self.cache, &mut effects);
         }
-        self.is_available = true;
-        if core::mem::take(&mut self.has_room) {
-            effects.push(self.usage.report(DeliveryInterrupted, "backbone_full"));
-        }
+        (self.is_available, self.has_room) = (true, false);
+        effects.extend(self.report_room());
         effects
     }
 
@@ -235,8 +261,13 @@ impl ExternalLog {
     }
 
     /// A state that ends with the head shows that the log responds, so the heartbeat can wait.
-    pub(in crate::station) fn handle_state(&mut self, now: Instant, state: LogState) {
+    pub(in crate::station) fn handle_state(
+        &mut self,
+        now: Instant,
+        state: LogState,
+    ) -> Option<Effect> {
         self.state = Some(state);
+        self.size.handle_state(&state);
         if let Some(scan) = &mut self.scan {
             scan.follow_age(state.retention.age, &mut self.cache);
         }
@@ -250,11 +281,12 @@ impl ExternalLog {
             let latest = self.head_at.saturating_add(self.heartbeat * RARE_HEARTBEAT);
             self.deadline = now.saturating_add(self.heartbeat).min(latest);
         }
+        self.report_room()
     }
 
     pub(super) fn status(&self) -> Option<KeptRealm> {
         let state = self.state.filter(|_| self.has_history())?;
-        Some(state.status(self.realm, !self.has_room))
+        Some(state.status(self.realm, self.lacks_room()))
     }
 
     pub(in crate::station) fn handle_following(&mut self, now: Instant) {
@@ -280,6 +312,7 @@ impl ExternalLog {
             return effects;
         }
         self.head_at = now;
+        self.size.handle_next(entry);
         let own = self.appends.confirm(&entry.bytes);
         let parsed = decoder.decode(self.realm, entry, own.is_some(), &mut self.recent);
         self.count_usage(&decoder, &parsed, own.is_some());
@@ -299,11 +332,13 @@ impl ExternalLog {
             if self.readers.is_syncing(own.number) {
                 self.appends.begin();
             }
-            if !self.is_writable() {
-                (self.is_available, self.has_room) = (true, true);
+            // `report_room` announces the end of a full log.
+            if !self.is_available && !self.is_reported_full {
                 effects.push(Effect::Report(DeliveryResumed, "backbone_available"));
             }
+            (self.is_available, self.has_room) = (true, true);
         }
+        effects.extend(self.report_room());
         // Only its own append shows a station that the log takes entries again.
         if self.appends.bytes() == 0 && self.is_writable() {
             self.deadline = now.saturating_add(self.heartbeat);
@@ -353,6 +388,7 @@ impl ExternalLog {
             self.readers.restart(new_run_id(entropy), floor);
             effects.push(Effect::Withdraw(self.realm));
             self.cache.clear();
+            self.size.restart();
             self.recent = Recent::default();
             self.scan.iter_mut().for_each(Scan::restart);
             self.appends.resend(|_| true);
@@ -485,6 +521,7 @@ impl ExternalLog {
             + self.appends.bytes()
             + self.cache.memory()
             + self.recent.memory()
+            + self.size.memory()
             + self.usage.memory()
             + self.recount.as_ref().map_or(0, Recount::memory)
             + self.readers.memory()
@@ -514,7 +551,13 @@ impl DurableLog for ExternalLog {
     }
 
     fn is_full(&self) -> bool {
-        self.is_available && self.appends.bytes() > self.budget
+        let waiting = self.appends.bytes();
+        self.is_available && (waiting > self.budget || self.size.must_wait(waiting))
+    }
+
+    fn room_for(&mut self, length: usize) -> Room {
+        let entry = length + ENTRY_OVERHEAD;
+        self.size.room_for(entry, self.appends.bytes())
     }
 
     fn usage(&mut self) -> &mut Usage {

@@ -8,6 +8,7 @@
 //! `DurableLog`, the writing side.
 
 use super::output::Output;
+use super::room::Room;
 use super::usage::Usage;
 use crate::RealmId;
 use crate::base::time::Now;
@@ -69,11 +70,9 @@ pub(in crate::station) trait DurableLog {
     /// Why the log refuses a publication at present, if it does.
     fn refusal(&self, publication: &Publication<'_>) -> Option<Rejection<PublishRefusal>>;
 
-    /// Whether the log takes new publications of this station's nodes. Copies, and what peers have
-    /// accepted, need no room.
-    fn has_room(&self) -> bool {
-        true
-    }
+    /// Which of this station's nodes may add a publication of this length. Copies, and what peers
+    /// have accepted, need no room.
+    fn room_for(&mut self, length: usize) -> Room;
 
     /// Whether the quota for kept last values admits this publication, if it is such a value.
     fn has_room_for_value(&self, _: &Publication<'_>) -> bool {

@@ -163,7 +163,8 @@ impl KeptLog {
     ) -> Self {
         let Contents { id, extent, state } = &stored.contents;
         let state = State::parse(state).unwrap_or_default();
-        let is_commit_due = state.notes.retention.unwrap_or_default() != stored.retention;
+        let is_commit_due = state.notes.lacks_policy
+            || state.notes.retention.unwrap_or_default() != stored.retention;
         let mut sources = Sources::new(now.mono, state.sources, extent.last, stored.retention.age);
         let pruning = Pruning::new(stored.retention);
         let restore = |saved| Snapshots::restore(saved, stored.retention.bytes, &mut usage);

@@ -1,10 +1,10 @@
 //! Counts the bytes that each publisher has put into one persistent log, on the station's disk or
 //! in NATS JetStream.
 //!
-//! The counts enforce the optional daily quota, and let a warning about a full log name the
-//! heaviest publishers. Once a publisher has used its quota, `check` fails until the day changes in
-//! UTC. The station then refuses its publications with `not_stored`, and warns the operator with
-//! `quota_used` at the first refusal of the day.
+//! The counts enforce the optional daily quota, decide who may use the reserve of a full log
+//! (`room.rs`), and let a warning name the heaviest publishers. Once a publisher has used its
+//! quota, `check` fails until the day changes in UTC. The station then refuses its publications
+//! with `not_stored`, and warns the operator with `quota_used` at the first refusal of the day.
 //!
 //! Each count has its own day, so midnight needs no work, and a wrong clock resets only the counts
 //! of those who publish meanwhile. When the table of publishers is full, it forgets the lightest
@@ -154,7 +154,7 @@ impl Usage {
         self.accounts.entry(publisher).or_default()
     }
 
-    pub(super) fn stored_today(&self, now: WallMs, publisher: &NodeId) -> u64 {
+    pub(in crate::station) fn stored_today(&self, now: WallMs, publisher: &NodeId) -> u64 {
         let account = self.accounts.get(publisher);
         account.map_or(0, |account| account.bytes_on(day_of(now)))
     }

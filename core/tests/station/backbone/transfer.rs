@@ -91,6 +91,13 @@ fn damage_and_an_unkept_time_in_a_store_become_holes() {
 }
 
 #[test]
+fn the_mark_of_a_copy_becomes_a_hole() {
+    let mut store = to_store(&[fact(1, 1)]);
+    store.serve(Request::Commit(store.contents().mark_copy().unwrap()));
+    assert_eq!(from_store(store), [fact(1, 1), Piece::Hole(time(1000))]);
+}
+
+#[test]
 fn junk_forgeries_and_missing_entries_in_a_stream_become_holes_and_copies_go() {
     let mut entries = to_stream(&[fact(1, 1), fact(2, 2), fact(3, 3), fact(4, 4), fact(5, 1)]);
     entries[2].bytes = "junk".into();

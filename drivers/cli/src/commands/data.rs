@@ -41,7 +41,7 @@ use crate::values::parse;
 #[derive(Debug, Subcommand)]
 pub(crate) enum DataCommand {
     /// Copy a folder with its logs, records and keys, and what its backbone has, whether or not
-    /// its station runs
+    /// its station runs; exits with 1 if the copy is incomplete
     Backup {
         /// A station's data folder, or a folder that contains it, such as that of tidings up
         #[arg(value_parser = parse::path_flag())]
@@ -139,10 +139,15 @@ pub(crate) async fn backup(dir: &Path, dest: &Path, args: &BackboneArgs) -> Resu
         lacks::record(&dest.join(inner), &lack)?;
         lacks.extend(lack);
     }
-    for missing in lacks {
-        log(format_args!("warning: the copy lacks {missing}"));
+    if lacks.is_empty() {
+        return Ok(Exit::Done);
     }
-    Ok(Exit::Done)
+    let why = format!(
+        "{} is incomplete, but has the folder's keys. keep your earlier backup, and make another. the copy lacks {}",
+        dest.display(),
+        lacks.join(", and ")
+    );
+    Err(Failure::new(Exit::Lost, why))
 }
 
 /// Runs `tidings data check`.

@@ -23,8 +23,8 @@ peers = []                             # all stations of the mesh, as "tls://NOD
 interest_interval = "50ms"             # how long subscription changes are gathered for peers; at most 500ms
 #data = "data"                         # the folder for kept realms and records; trust needs it, or a backbone
 keep = []                              # realms to store in that folder, as "REALM=7d", "REALM=forever", or "REALM" for at least 24h
-#keep_bytes = "4GiB"                   # the size at which a kept realm or a backbone's stream is full
-#keep_full = "refuse"                  # a full realm refuses publications; "evict" removes its oldest entries, as by default
+#keep_bytes = "4GiB"                   # the size limit of a kept realm or a backbone's stream
+#keep_full = "refuse"                  # a full realm refuses publications, as by default; "evict" removes its oldest entries
 #keep_quota = "100MiB"                 # what one publisher may add to such a realm in a day of UTC; no limit by default
 keep_last = []                         # filters whose last values outlast the log, as "REALM/settings/**"; the log remembers them
 #keep_keys = "30d"                     # tidings up: how long sealed history stays readable; "log" follows keep

@@ -33,12 +33,12 @@ pub(crate) struct KeepSettings {
     /// demo=7d or demo=forever; repeatable [default age: 24h, or the log's longer one]
     #[arg(long, value_name = "REALM[=AGE]", value_parser = parse_kept)]
     pub(crate) keep: Vec<Kept>,
-    /// The size at which a kept realm is full [default: 4GiB or the log's larger one, and no limit
-    /// on a backbone]
+    /// The size limit of a kept realm [default: 4GiB or the log's larger one, and no limit on a
+    /// backbone]
     #[arg(long, value_name = "SIZE", value_parser = |text: &str| check_bytes(parse::size(text)?))]
     keep_bytes: Option<u64>,
-    /// What a full realm does: evict removes its oldest entries, and refuse answers new
-    /// publications with not_stored [default: the log's last policy, or evict]
+    /// What a full realm does: refuse answers not_stored, to heavy publishers from 7/8 of its size
+    /// on, and evict removes its oldest entries [default: the log's last policy, or refuse]
     #[arg(long = "keep-full", value_name = "POLICY", value_parser = parse_full)]
     refuses_when_full: Option<bool>,
     /// How much one publisher may add to a kept realm in a day of UTC; further publications get

@@ -2,14 +2,16 @@
 //! its age and size limits from the settings and from those that the log remembers.
 //!
 //! It tells the operator what each log will keep, and warns if a lower limit removes entries. It
-//! also marks the folder's other logs, which will miss the publications of this run.
+//! refuses a folder that has the log of another realm, because that realm's publishers would go on
+//! succeeding while nothing is stored.
 
 use std::path::Path;
 use std::time::Duration;
 
 use bytesize::ByteSize;
-use tidings::store::{Event, Locate, Request};
+use tidings::store::{Contents, Event, Locate, Request};
 use tidings::{RealmId, WallMs};
+use tidings_common::internal::logs::{log_file, realms_in};
 use tidings_tokio::{LogStore, Retention};
 
 use super::kept_values;
@@ -18,17 +20,28 @@ use crate::terminal::exit::Failure;
 use crate::terminal::format::{self, count};
 use crate::terminal::stderr::log;
 
-/// Returns the log and the retention of each kept realm, and marks the folder's other logs.
+/// Returns the log and the retention of each kept realm.
 pub(super) fn open(
     folder: &Path,
     keep: &KeepSettings,
 ) -> Result<Vec<(LogStore, Retention)>, Failure> {
+    // This comes first, so that a mistyped name leaves no log behind.
+    check_all_are_kept(folder, keep)?;
     let realms = keep.realms().into_iter();
     let logs = realms.map(|(name, age)| open_one(folder, name, age, keep));
-    let logs = logs.collect::<Result<Vec<_>, _>>()?;
-    let kept: Vec<_> = logs.iter().map(|(store, _)| store.realm()).collect();
-    LogStore::mark_unkept(folder, &kept);
-    Ok(logs)
+    logs.collect()
+}
+
+fn check_all_are_kept(folder: &Path, keep: &KeepSettings) -> Result<(), Failure> {
+    let kept = Vec::from_iter(keep.realms().into_keys().map(RealmId::of_name));
+    match realms_in(folder).iter().find(|it| !kept.contains(it)) {
+        Some(&realm) => Err(Failure::usage(format!(
+            "cannot start: {} is the log of a realm that this run does not keep, so nothing more would be stored. keep that realm with --keep REALM or the setting keep, or move {:.8}* out of that folder",
+            log_file(folder, realm).display(),
+            realm.to_string(),
+        ))),
+        None => Ok(()),
+    }
 }
 
 fn open_one(
@@ -52,18 +65,7 @@ fn open_one(
         ByteSize(retention.bytes),
         count(extent.last.saturating_sub(extent.removed)),
     ));
-    if retention.refuses_when_full {
-        log(match extent.bytes < retention.bytes {
-            true => format!("at that size, realm {name:?} refuses publications"),
-            false => format!(
-                "warning: realm {name:?} is full, and refuses publications. raise --keep-bytes"
-            ),
-        });
-    } else if retention.age == Duration::MAX {
-        log(format_args!(
-            "warning: realm {name:?} is kept forever, but removes its oldest entries at that size. to refuse new ones instead, add --keep-full refuse"
-        ));
-    }
+    log_policy(name, retention, &contents, refuses.is_some());
     let before = contents.retention().unwrap_or(retention);
     if retention.age < before.age {
         log(format_args!(
@@ -81,6 +83,33 @@ fn open_one(
     }
     kept_values::apply(&mut store, name, keep).map_err(refuse)?;
     Ok((store, retention))
+}
+
+/// Says what the realm does when it is full. `is_set` tells whether the settings have chosen that.
+fn log_policy(name: &str, retention: Retention, contents: &Contents, is_set: bool) {
+    let refuses = retention.refuses_when_full;
+    if !is_set && !contents.states_policy() && contents.extent.last > 0 {
+        log(match refuses {
+            true => format!(
+                "realm {name:?} no longer removes its oldest entries when it is full. to go on doing so, add --keep-full evict"
+            ),
+            false => format!(
+                "warning: realm {name:?} was full already, so it goes on removing its oldest entries. to refuse new ones instead, raise --keep-bytes and add --keep-full refuse"
+            ),
+        });
+    } else if !refuses && retention.age == Duration::MAX {
+        log(format_args!(
+            "warning: realm {name:?} is kept forever, but removes its oldest entries at that size. to refuse new ones instead, add --keep-full refuse"
+        ));
+    }
+    if refuses {
+        log(match retention.is_full_at(contents.extent.bytes) {
+            false => format!("at 7/8 of that size, realm {name:?} begins to refuse publications"),
+            true => format!(
+                "warning: realm {name:?} is full, and refuses publications. raise --keep-bytes"
+            ),
+        });
+    }
 }
 
 /// Returns a lower bound on the number of such entries.

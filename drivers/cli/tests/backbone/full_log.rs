@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use async_nats::jetstream::stream::DiscardPolicy;
 use tidings::code::PublishRefusal;
 use tidings::{Outcome, Publish, Start};
 use tidings_tokio::Node;
@@ -28,7 +29,9 @@ async fn is_routed(node: &Node) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_station_names_the_publisher_that_causes_an_eviction() {
     let Some(nats) = Nats::start("") else { return };
-    let stations = [0; 2].map(|_| Watched::start(&nats.url(), &FOREVER));
+    // The stream remembers the choice for the second station.
+    let evicting = [&FOREVER[..], &["--keep-full=evict"]].concat();
+    let stations = [&evicting[..], &FOREVER].map(|flags| Watched::start(&nats.url(), flags));
     let node = connect(&stations[0]).await;
     for _ in 0..15 {
         assert!(is_routed(&node).await);
@@ -46,8 +49,7 @@ async fn every_station_names_the_publisher_that_causes_an_eviction() {
 #[ignore = "slow"]
 async fn a_refusing_stream_evicts_nothing_and_stays_unhealthy_until_it_has_room() {
     let Some(nats) = Nats::start("") else { return };
-    drop(Watched::start(&nats.url(), &FOREVER));
-    drop(Watched::start(&nats.url(), &["--keep-full=refuse"]));
+    avoid_midnight();
     let station = Watched::start(&nats.url(), &FOREVER);
     assert!(!station.log().contains("keep_full"));
     let (_, resume) = read_three(&station).await;
@@ -58,14 +60,13 @@ async fn a_refusing_stream_evicts_nothing_and_stays_unhealthy_until_it_has_room(
         stored += 1;
         assert!(stored <= 10);
     }
-    station.complains("it is full");
+    station.reports("is full");
     station.logs(&format!(
         "heaviest publishers since the start: {}",
         node.id()
     ));
 
-    // The station's own empty entries would still fit.
-    let node = connect(&station).await;
+    // The station's own empty entries still fit.
     for _ in 0..15 {
         assert_eq!(node.publish(fact(5)).await.unwrap(), NOT_STORED);
         assert!(!station.is_healthy());
@@ -78,6 +79,36 @@ async fn a_refusing_stream_evicts_nothing_and_stays_unhealthy_until_it_has_room(
         .await;
     station.reports("200 OK");
     assert!(is_routed(&node).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_stream_that_evicted_by_default_goes_on_doing_so_only_if_it_is_full() {
+    for (count, discard, decision) in [
+        (5, DiscardPolicy::New, "now refuses"),
+        (12, DiscardPolicy::Old, "is full already"),
+    ] {
+        let Some(nats) = Nats::start("") else { return };
+        // A realm that is not kept has the stream that release 0.1.9 gave to every realm.
+        let unkept = Watched::start(&nats.url(), &["--keep-bytes=1MiB"]);
+        let node = connect(&unkept).await;
+        for _ in 0..count {
+            assert!(is_routed(&node).await);
+        }
+        Watched::start(&nats.url(), &["--keep=demo"]).logs(decision);
+        assert_eq!(nats.config(&log_stream()).await.discard, discard);
+
+        // The decision stands when the stream has room.
+        let larger = ["--keep=demo", "--keep-bytes=8MiB"];
+        for _ in 0..2 {
+            assert!(
+                !Watched::start(&nats.url(), &larger)
+                    .log()
+                    .contains("keep_full")
+            );
+        }
+        assert_eq!(nats.config(&log_stream()).await.discard, discard);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,6 +4,7 @@ mod backup;
 mod check;
 mod full_log;
 mod kept_values;
+mod policies;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -59,9 +60,10 @@ fn filled(lines: u64) -> (Site, Kept) {
     (site, station)
 }
 
-/// Starts a station on a folder, and returns its lines.
+/// Starts a station on a backup, and returns the lines before its gap.
 fn restored(site: &Site, folder: &str) -> String {
-    Kept::start(site, folder).replay(site, "").exits(0).out()
+    let station = Kept::start(site, folder);
+    station.replay(site, "").exits(1).logged("gaps 1").out()
 }
 
 fn log_in(site: &Site, folder: &str) -> PathBuf {

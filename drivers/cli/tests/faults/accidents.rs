@@ -163,29 +163,23 @@ fn only_a_stated_value_shortens_the_retention() {
     expect(site.restart("--keep demo"), "for 1year, up to 9.0 GiB");
     site.assert_reads("--since 2y", "1 2", 0);
     expect(
-        site.restart("--keep demo --keep-bytes 5GiB"),
+        site.restart("--keep demo --keep-bytes 5GiB --keep-full evict"),
         "was kept up to 9.0 GiB",
     );
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_run_without_keep_warns_and_gives_readers_a_gap() {
+fn a_run_that_a_program_has_marked_as_unkept_gives_readers_one_gap() {
     let mut site = Site::new();
     site.restart("--keep demo=7d");
     site.publish("a", "1");
     site.assert_reads("--since start --resume position", "1", 0);
-    let log = site.restart("--keep other");
-    assert!(
-        log.contains("does not keep") && log.contains("will get a gap"),
-        "{log}"
-    );
-    site.run("pub demo/a -m lost");
-    let log = site.restart("--keep demo --keep other");
-    assert!(
-        log.contains("for 7d") && !log.contains("does not keep"),
-        "{log}"
-    );
+    site.station.stop(Signal::TERM);
+    site.at = None;
+    LogStore::mark_unkept(&site.folder.join("data"), &[]);
+    let log = site.restart("--keep demo");
+    assert!(log.contains("for 7d"), "{log}");
     site.publish("a", "2");
     let log = site.assert_reads("--resume position", "2", 1);
     assert!(log.contains("gaps 1"), "{log}");
@@ -197,7 +191,7 @@ fn a_run_without_keep_warns_and_gives_readers_a_gap() {
 #[ignore = "slow"]
 fn the_size_limit_refuses_what_cannot_fit_and_warns_of_what_it_removes() {
     let mut site = Site::new();
-    site.restart("--keep demo=7d --keep-bytes 1MiB");
+    site.restart("--keep demo=7d --keep-bytes 1MiB --keep-full evict");
     let publish = |site: &Site, kib: usize| {
         let at: Vec<_> = site.at.as_ref().unwrap().split(' ').collect();
         publish_to("demo/large", &at, &vec![b'x'; kib << 10])

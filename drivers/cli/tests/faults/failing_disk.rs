@@ -78,7 +78,8 @@ fn a_log_is_neither_served_before_a_sync_nor_called_damaged_after_a_failed_read(
 /// With `is_full`, the log is at its size limit throughout.
 fn fail_under_load(seed: u8, kinds: &[&str], millis: RangeInclusive<u64>, is_full: bool) {
     let mut rng = Seed::new([seed; 32]).fork("disk");
-    let (disk, mut pipeline) = start(if is_full { " --keep-bytes 1MiB" } else { "" });
+    let small = " --keep-bytes 1MiB --keep-full evict";
+    let (disk, mut pipeline) = start(if is_full { small } else { "" });
     publish(&mut pipeline, 0..if is_full { 16_000 } else { 500 });
     for kind in kinds {
         let first = pipeline.lines;

@@ -1,9 +1,10 @@
 //! The limits and the size of a log on a *backbone*, an external store such as NATS JetStream, as
 //! the station's driver reports them.
 //!
-//! `ExternalLog` shows them in the station's status. A report that ends with the newest known entry
-//! also proves that the backbone responds, so the station can append fewer of the empty entries,
-//! called *heartbeats*, with which it otherwise tests that.
+//! `ExternalLog` shows them in the station's status, and `size.rs` keeps the log within them. A
+//! report that ends with the newest known entry also proves that the backbone responds, so the
+//! station can append fewer of the empty entries, called *heartbeats*, with which it otherwise
+//! tests that.
 
 use crate::store::{Extent, KeptRealm, Retention};
 use crate::{Duration, RealmId};

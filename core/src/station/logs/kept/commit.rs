@@ -66,6 +66,7 @@ impl KeptLog {
             let notes = Notes {
                 times: self.timeline.to_store(self.appends.last_at()),
                 retention: Some(self.status.retention),
+                lacks_policy: false,
                 was_unkept: false,
                 copied: self.notes.copied.filter(|_| self.is_drill),
                 doubt: self.doubt,

@@ -23,14 +23,25 @@ impl Contents {
     }
 
     /// [`Retention::default`], with each limit raised to that of [`retention`](Self::retention).
-    /// A log that refused publications when it was full still does.
+    /// The log keeps the policy that it [states](Self::states_policy). Otherwise, it goes on
+    /// evicting only if it is full already, because refusing would then stop its realm at once.
     pub fn default_retention(&self) -> Retention {
         let (default, last) = (Retention::default(), self.retention().unwrap_or_default());
         Retention {
             age: default.age.max(last.age),
             bytes: default.bytes.max(last.bytes),
-            refuses_when_full: last.refuses_when_full,
+            refuses_when_full: match self.states_policy() {
+                true => last.refuses_when_full,
+                false => !last.is_full_at(self.extent.bytes),
+            },
         }
+    }
+
+    /// Whether the log says what it is to do when it is full. One that evicted under release 0.1.9
+    /// or earlier does not, because that was the default.
+    pub fn states_policy(&self) -> bool {
+        let notes = State::parse(&self.state).unwrap_or_default().notes;
+        notes.retention.is_some() && !notes.lacks_policy
     }
 
     /// Returns the wall time that a stored time means. They differ after a clock was far ahead.

@@ -50,6 +50,9 @@
 //! | 8 | 0 | The log is a backup | The time of its newest entry | 0 |
 //! | 9 | 0 | Last values may be outdated (`doubt.rs`) | The last affected entry | Since when |
 //! | 10 | 0 | Extends the preceding note 9 | Until when | 1 for the station's own loss, or 0 |
+//! | 11 | 0 | The preceding retention evicts when full, by choice | 0 | 0 |
+//!
+//! A retention without note 7 or 11 is from a release that evicted by default.
 //!
 //! In note 6, `second` is 0 for a peer that belongs to the mesh, 1 for a former peer, and otherwise
 //! the time at which the peer sent `log_end`.
@@ -88,6 +91,7 @@ const REFUSES: (u8, u8) = (7, 0);
 const COPIED: (u8, u8) = (8, 0);
 const DOUBT: (u8, u8) = (9, 0);
 const DOUBT_END: (u8, u8) = (10, 0);
+const EVICTS: (u8, u8) = (11, 0);
 
 /// The `peer` of a hole in the publications of this station's own nodes.
 pub(super) const OWN: NodeId = NodeId::new([0; 32]);
@@ -231,6 +235,8 @@ pub(super) enum PeerOrigin {
 pub(super) struct Notes {
     pub(super) times: Times,
     pub(super) retention: Option<Retention>,
+    /// Whether that retention evicts, but does not say that anybody chose this.
+    pub(super) lacks_policy: bool,
     pub(super) was_unkept: bool,
     /// The log is a backup, and may lack what the original stored after this time.
     pub(super) copied: Option<WallMs>,
@@ -262,6 +268,8 @@ impl Notes {
             put(RETENTION, retention.age_ms(), retention.bytes);
             if retention.refuses_when_full {
                 put(REFUSES, 0, 0);
+            } else if !self.lacks_policy {
+                put(EVICTS, 0, 0);
             }
         }
         if self.was_unkept {
@@ -294,8 +302,12 @@ impl Notes {
                     bytes: second,
                     refuses_when_full: false,
                 });
+                self.lacks_policy = true;
             }
-            REFUSES => self.retention.as_mut()?.refuses_when_full = true,
+            REFUSES | EVICTS => {
+                self.retention.as_mut()?.refuses_when_full = kind == REFUSES;
+                self.lacks_policy = false;
+            }
             UNKEPT => self.was_unkept = true,
             COPIED => self.copied = Some(WallMs::new(first)),
             DOUBT => {

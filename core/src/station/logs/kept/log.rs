@@ -15,6 +15,7 @@ use crate::code::PublishRefusal;
 use crate::station::cursor::Cursor;
 use crate::station::logs::interface::{DurableLog, Log, Written};
 use crate::station::logs::output::Output;
+use crate::station::logs::room::Room;
 use crate::station::logs::usage::Usage;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Arrival, Attached, CursorId, Origin, RealmIndex, Rejection};
@@ -44,14 +45,14 @@ impl DurableLog for KeptLog {
     }
 
     fn is_full(&self) -> bool {
-        // Only the store knows how much room the waiting entries will take. If they might fill the
-        // log, further publications wait for the result of their commit.
-        let may_fill = self.pruning.is_full(&self.extent, self.appends.memory());
-        self.appends.open_bytes() > self.max_commit || may_fill && self.has_room()
+        // Only the store knows how much room the waiting entries will take. If they might reach
+        // the reserve or its end, further publications wait for the result of their commit.
+        let room = |waiting| self.pruning.room(&self.extent, waiting);
+        self.appends.open_bytes() > self.max_commit || room(self.appends.memory()) != room(0)
     }
 
-    fn has_room(&self) -> bool {
-        !self.status.is_full
+    fn room_for(&mut self, _: usize) -> Room {
+        self.pruning.room(&self.extent, 0)
     }
 
     fn has_room_for_value(&self, publication: &Publication<'_>) -> bool {

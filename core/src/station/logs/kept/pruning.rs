@@ -3,8 +3,8 @@
 //!
 //! The store removes entries as part of a commit. `Pruning` gives `KeptLog` the limits for that
 //! commit, and the time at which the next one is due. At its size limit, a log either evicts its
-//! oldest entries or, with `refuses_when_full`, refuses new publications. `forecast` warns if the
-//! size will not suffice for the configured age.
+//! oldest entries or, with `refuses_when_full`, refuses new publications as `room.rs` says.
+//! `forecast` warns if the size will not suffice for the configured age.
 //!
 //! Ages follow a `SettledClock`, which trusts a jump of the wall clock only after the new time has
 //! held for a while. So a clock that is briefly wrong cannot erase the history. If that postpones a
@@ -16,14 +16,14 @@ use self::forecast::Forecast;
 use crate::WallMs;
 use crate::base::settled_clock::SettledClock;
 use crate::base::time::{Duration, Instant};
+use crate::station::logs::room::Room;
 use crate::store::{Extent, Retention};
 
 /// All times are wall times.
 #[derive(Debug)]
 pub(super) struct Pruning {
     age_ms: u64,
-    max_bytes: u64,
-    refuses_when_full: bool,
+    retention: Retention,
     /// Whether the log has warned that it postpones removals, since the clock was last settled.
     has_warned_of_clock: bool,
     forecast: Forecast,
@@ -33,8 +33,7 @@ impl Pruning {
     pub(super) fn new(retention: Retention) -> Self {
         Self {
             age_ms: retention.age_ms(),
-            max_bytes: retention.bytes,
-            refuses_when_full: retention.refuses_when_full,
+            retention,
             has_warned_of_clock: false,
             forecast: Forecast::new(retention),
         }
@@ -42,7 +41,7 @@ impl Pruning {
 
     /// The size of the largest publication. The store needs the rest for itself.
     pub(super) fn max_publication(&self) -> usize {
-        usize::try_from(self.max_bytes / 8 * 7).unwrap_or(usize::MAX)
+        usize::try_from(self.retention.bytes / 8 * 7).unwrap_or(usize::MAX)
     }
 
     /// The time before which entries are too old.
@@ -61,15 +60,21 @@ impl Pruning {
 
     /// The size above which the store removes entries before their age.
     pub(super) fn evicts_above(&self) -> u64 {
-        match self.refuses_when_full {
+        match self.retention.refuses_when_full {
             true => u64::MAX,
-            false => self.max_bytes,
+            false => self.retention.bytes,
         }
     }
 
-    /// Whether the log refuses publications once it has stored `waiting` more bytes.
+    /// The room that the log has once it has stored `waiting` more bytes.
+    pub(super) fn room(&self, extent: &Extent, waiting: usize) -> Room {
+        let bytes = extent.bytes.saturating_add(waiting as u64);
+        self.retention.room_at(bytes)
+    }
+
+    /// Whether the log refuses any publications then.
     pub(super) fn is_full(&self, extent: &Extent, waiting: usize) -> bool {
-        self.refuses_when_full && extent.bytes.saturating_add(waiting as u64) >= self.max_bytes
+        self.room(extent, waiting) != Room::ForAll
     }
 
     /// Records a commit. Returns whether to warn that the size limit is too low for the age limit.

@@ -91,7 +91,7 @@ fn a_refusing_log_evicts_nothing_and_stays_full_after_a_restart() {
     let mut mesh = of_one_mib(1, 3600, true);
     let publisher = mesh.node(&[0]);
     let outcomes = send_large(&mut mesh, publisher, 12);
-    assert_eq!(outcomes, [&[ROUTED; 8][..], &[NOT_STORED; 4]].concat());
+    assert_eq!(outcomes, [&[ROUTED; 7][..], &[NOT_STORED; 5]].concat());
     assert!(mesh.reports.contains(&(0, "log_full")));
     assert_eq!(named(&mesh, 0), [id(publisher)]);
 
@@ -105,21 +105,66 @@ fn a_refusing_log_evicts_nothing_and_stays_full_after_a_restart() {
     assert_eq!(send_large(&mut mesh, publisher, 1), [NOT_STORED]);
     mesh.run(MINUTE);
     assert_eq!(store(&mut mesh, 0).commits, commits);
-    let all = with(&[], 1..=8, &["caught_up"]);
+    let all = with(&[], 1..=7, &["caught_up"]);
     assert_eq!(replay(&mut mesh, &[0], Start::Oldest), all);
+}
+
+#[test]
+fn the_last_eighth_of_a_log_is_for_the_publishers_that_have_stored_little_today() {
+    let mut mesh = of_one_mib(1, 7 * 86_400, Store::default().retention.refuses_when_full);
+    let (heavy, light) = (mesh.node(&[0]), mesh.node(&[0]));
+    assert_eq!(use_quota(&mut mesh, heavy), 7);
+    // The small publications of a light publisher reach 1/64 of the size long before they fill it.
+    mesh.publish(light, 200);
+    mesh.publish(heavy, 1);
+    mesh.run(5000);
+    let outcomes = std::mem::take(&mut mesh.outcomes);
+    let stored = outcomes.iter().filter(|it| **it == ROUTED).count();
+    assert!((40..150).contains(&stored), "{stored}");
+    assert_eq!(outcomes[stored..], vec![NOT_STORED; 201 - stored]);
+
+    mesh.set_wall_ahead(DAY as i64);
+    mesh.run(10_000);
+    assert_eq!(use_quota(&mut mesh, heavy), 1);
+    mesh.publish(light, 1);
+    mesh.run(1000);
+    assert_eq!(mesh.outcomes, [NOT_STORED], "the log has reached its size");
+}
+
+#[test]
+fn a_log_remembers_a_chosen_evict_and_an_older_one_evicts_only_if_it_is_full() {
+    let note_of_choice = [&[0; 31][..], &[11], &[0; 33]].concat();
+    for (count, older_refuses) in [(6, true), (9, false)] {
+        let mut mesh = of_one_mib(1, 3600, false);
+        let publisher = mesh.node(&[0]);
+        send_large(&mut mesh, publisher, count);
+        let mut contents = store(&mut mesh, 0).log.contents();
+        assert!(contents.states_policy() && !contents.default_retention().refuses_when_full);
+
+        let mut state = contents.state.to_vec();
+        let at = state
+            .windows(65)
+            .position(|it| it == note_of_choice)
+            .unwrap();
+        state.drain(at..at + 65);
+        contents.state = state.into();
+        assert!(!contents.states_policy());
+        let refuses = contents.default_retention().refuses_when_full;
+        assert_eq!(refuses, older_refuses);
+    }
 }
 
 #[test]
 fn a_resending_publisher_continues_in_order_when_the_age_has_made_room() {
     let mut mesh = of_one_mib(1, 20, true);
     let (reader, publisher) = (mesh.reader(&[0]), resending(&mut mesh, &[0]));
-    assert_eq!(send_large(&mut mesh, publisher, 8), [ROUTED; 8]);
+    assert_eq!(send_large(&mut mesh, publisher, 7), [ROUTED; 7]);
     mesh.publish(publisher, 3);
     mesh.run(10_000);
-    assert_eq!(read_all(&mut mesh, reader), numbers(1..=8));
+    assert_eq!(read_all(&mut mesh, reader), numbers(1..=7));
     mesh.run(20_000);
     assert_eq!(mesh.outcomes, [ROUTED; 3]);
-    assert_eq!(read_all(&mut mesh, reader), numbers(9..=11));
+    assert_eq!(read_all(&mut mesh, reader), numbers(8..=10));
     assert!(mesh.stations[0].status().accepting);
 }
 
@@ -129,10 +174,10 @@ fn a_full_log_still_copies_what_a_peer_has_accepted() {
     let publishers = [mesh.node(&[0]), mesh.node(&[1])];
     mesh.cut(0, 1);
     for publisher in publishers {
-        assert_eq!(send_large(&mut mesh, publisher, 8), [ROUTED; 8]);
+        assert_eq!(send_large(&mut mesh, publisher, 7), [ROUTED; 7]);
     }
     mesh.heal();
-    assert_eq!([0, 1].map(|host| store(&mut mesh, host).len()), [16, 16]);
+    assert_eq!([0, 1].map(|host| store(&mut mesh, host).len()), [14, 14]);
 }
 
 #[test]

@@ -54,7 +54,8 @@ fn no_reader_catches_up_without_the_gap_of_an_unkept_run() {
 #[test]
 fn only_entries_that_go_before_their_age_count_as_evicted() {
     let mut mesh = keeping_for(1, 60);
-    store(&mut mesh, 0).retention.bytes = 1 << 20;
+    let retention = &mut store(&mut mesh, 0).retention;
+    (retention.bytes, retention.refuses_when_full) = (1 << 20, false);
     mesh.restart(0);
     let publisher = mesh.node(&[0]);
     // A CBOR string of 320 KiB.

@@ -6,6 +6,9 @@
 //! temporary folder and moves it into the backup when it is complete. It also saves a *bookmark*
 //! for each realm, which identifies the stream for a later start or upload.
 //!
+//! The stream can get further entries, so each log is marked as a copy, and a station that starts
+//! on it gives its readers a gap. Only the log of a stream that is sealed in NATS gets no mark.
+//!
 //! If the backbone fails, the backup goes on and names what it lacks. A local failure or a signal
 //! fails the whole backup.
 
@@ -20,6 +23,7 @@ use tidings::record::Record;
 use tidings::store::{Commit, Event, Request};
 use tidings::{RealmId, RecordWrites};
 use tidings_common::internal::RECORDS_FILE;
+use tidings_common::internal::backups::{mark_log, mark_records};
 use tidings_common::internal::logs::log_file;
 use tidings_common::{LogStore, RecordStore, generate_seeds};
 use tidings_nats::Backbone;
@@ -87,8 +91,8 @@ pub(super) fn add_to(
 }
 
 async fn download(copy: &Path, dir: &Path, settings: &StationPart) -> Result<Vec<String>, String> {
-    let kept = settings.keep.realms().into_keys().map(RealmId::of_name);
-    let realms = BTreeSet::from_iter(kept.chain(settings.backbone.realms.iter().copied()));
+    let kept = BTreeSet::from_iter(settings.keep.realms().into_keys().map(RealmId::of_name));
+    let realms = BTreeSet::from_iter(kept.iter().chain(&settings.backbone.realms).copied());
     let backbone = settings
         .backbone
         .build()
@@ -100,7 +104,8 @@ async fn download(copy: &Path, dir: &Path, settings: &StationPart) -> Result<Vec
     };
     let (mut lacks, mut bookmarks) = (Vec::new(), Bookmarks::load(dir).unwrap_or_default());
     for realm in realms {
-        match download_log(&streams, realm, copy).await {
+        let may_refuse = kept.contains(&realm) && settings.keep.refuses_when_full() != Some(false);
+        match download_log(&streams, realm, may_refuse, copy).await {
             Ok(bookmark) => bookmarks.insert(realm, bookmark),
             Err(Stop::Backbone(error)) => lacks.push(format!("the history in {error}")),
             Err(Stop::Local(cause)) => return Err(cause),
@@ -118,11 +123,22 @@ async fn download(copy: &Path, dir: &Path, settings: &StationPart) -> Result<Vec
     Ok(lacks)
 }
 
-async fn download_log(streams: &Streams, realm: RealmId, copy: &Path) -> Result<Bookmark, Stop> {
+/// The copy states its policy for when it is full. With `may_refuse`, that is the one which the
+/// stream gets at a station's next start, if it does not state one yet.
+async fn download_log(
+    streams: &Streams,
+    realm: RealmId,
+    may_refuse: bool,
+    copy: &Path,
+) -> Result<Bookmark, Stop> {
     let mut stream = streams.download_log(realm).await?;
+    stream.retention.refuses_when_full |= may_refuse && stream.refuses_if_kept;
     let (draft, data) = (tempfile::tempdir_in(copy)?, copy.join("data"));
     let counts = write_log(&mut stream, realm, draft.path(), |_| true).await?;
     if !counts.is_empty {
+        if !stream.is_sealed {
+            mark_log(draft.path(), realm).map_err(Stop::Local)?;
+        }
         set_aside(&data, realm, &stream.bookmark)?;
         move_files(&store_files(draft.path(), &realm.to_string())?, &data)?;
     }
@@ -224,6 +240,7 @@ async fn download_records(streams: &Streams, copy: &Path) -> Result<(), Stop> {
     writes.put = newest.into_values().collect();
     let written = RecordStore::open(draft.path()).and_then(|mut store| store.write(&writes));
     written.map_err(Stop::local)?;
+    mark_records(draft.path()).map_err(Stop::Local)?;
     Ok(move_files(
         &store_files(draft.path(), RECORDS_FILE)?,
         &copy.join("data"),

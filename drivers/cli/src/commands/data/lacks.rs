@@ -2,8 +2,9 @@
 //! *backbone*, the station's storage in NATS JetStream. `tidings data check` and `upload` read it
 //! to recognise an incomplete backup.
 //!
-//! Such a copy still has the folder's keys, so the backup succeeds. But it may also have a log and
-//! records from before the move to the backbone, which must not pass for the present ones.
+//! Such a copy still has the folder's keys, so the backup leaves it in place, although it exits
+//! with 1. But it may also have a log and records from before the move to the backbone, which must
+//! not pass for the present ones.
 
 use std::fs;
 use std::io::ErrorKind;

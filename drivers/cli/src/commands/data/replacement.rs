@@ -17,7 +17,7 @@ use tidings_nats::internal::{
 };
 
 use super::saves::Saves;
-use super::sending::{self, Fallible, now};
+use super::sending::{self, Fallible, Sequel, now};
 use crate::startup::backbone::past::upload_name;
 
 /// The settings that the operator has requested for the new stream.
@@ -27,6 +27,8 @@ pub(super) struct Requested {
     pub(super) settings: Settings,
     /// The value of `--keep-bytes`, which is the only way to make the stream smaller.
     pub(super) size: Option<u64>,
+    /// Whether the settings choose to evict, which matters for a log that states no policy.
+    pub(super) evicts: bool,
 }
 
 /// How far a replacement has come. A step counts once it has begun, because it may be cancelled.
@@ -85,7 +87,11 @@ impl Replacement {
             plan.saves.set_aside();
             return Ok(None);
         }
-        plan.widen(plan.store.contents().retention().unwrap_or_default());
+        let contents = plan.store.contents();
+        let mut limits = contents.retention().unwrap_or_default();
+        limits.refuses_when_full = contents.default_retention().refuses_when_full
+            && (contents.states_policy() || !requested.evicts);
+        plan.widen(limits);
         sending::measure(&mut plan.store, &mut plan.size)?;
         for save in plan.saves.open()? {
             plan.add_save(save.store)?;
@@ -179,7 +185,12 @@ impl Replacement {
     /// Returns the number of publications.
     pub(super) async fn send(&mut self, upload: &mut Upload) -> Fallible<u64> {
         let mut saves = self.saves.open()?;
-        sending::send(&mut self.store, &mut saves, self.is_restore, upload).await
+        let sequel = match (self.is_restore, self.was_unused()) {
+            (true, _) => Sequel::Lost,
+            (false, true) => Sequel::Nothing,
+            (false, false) => Sequel::Unknown,
+        };
+        sending::send(&mut self.store, &mut saves, sequel, upload).await
     }
 
     /// Opens the new stream to the stations. All realms need the same `batch_signatures`.

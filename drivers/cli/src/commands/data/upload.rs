@@ -396,5 +396,9 @@ fn requested(realm: RealmId, station: &StationPart, size: Option<u64>) -> Reques
         limits,
         batch_signatures: station.backbone.batch_signatures,
     };
-    Requested { settings, size }
+    Requested {
+        settings,
+        size,
+        evicts: keep.refuses_when_full() == Some(false),
+    }
 }

@@ -286,8 +286,8 @@ const STATION: &[Row] = &[
     ],
     [
         "log_full",
-        "a kept realm has reached its size limit, and refuses publications as not_stored",
-        "raise --keep-bytes, or lower the age",
+        "a kept realm has 7/8 of its size, so heavy publishers get not_stored, and at its size all",
+        "raise --keep-bytes, lower the age, or add --keep-full evict to lose the oldest entries",
     ],
     [
         "kept_values",
@@ -301,7 +301,7 @@ const STATION: &[Row] = &[
     ],
     [
         "backbone_full",
-        "a NATS stream has no room, so its publications are refused as not_stored",
+        "a NATS stream has no room, or only a reserve for light publishers. others get not_stored",
         "raise --keep-bytes, or give JetStream more storage",
     ],
     [

@@ -7,7 +7,7 @@ use bytesize::ByteSize;
 use tidings::RealmId;
 use tidings::store::{KeptRealm, Retention};
 use tidings_nats::Backbone;
-use tidings_nats::internal::keep_bytes_at_least;
+use tidings_nats::internal::{evict_by_default, keep_bytes_at_least};
 
 use crate::settings::backbone::Host;
 use crate::settings::keep::{KeepSettings, age_text};
@@ -21,10 +21,11 @@ pub(super) fn apply(mut backbone: Backbone, keep: &KeepSettings, host: Option<&H
             false => keep_bytes_at_least(backbone, bytes),
         };
     }
-    if let Some(refuses) = keep.refuses_when_full()
-        && (refuses || host.is_none_or(|host| host.states_policy))
-    {
-        backbone = backbone.refuse_when_full(refuses);
+    if let Some(refuses) = keep.refuses_when_full() {
+        backbone = match refuses || host.is_none_or(|host| host.states_policy) {
+            true => backbone.refuse_when_full(refuses),
+            false => evict_by_default(backbone),
+        };
     }
     for (name, age) in keep.realms() {
         let realm = RealmId::of_name(name);

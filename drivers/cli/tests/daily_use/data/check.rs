@@ -154,12 +154,11 @@ fn a_store_that_cannot_be_opened_counts_as_damaged() {
 fn a_run_that_did_not_keep_the_realm_is_no_damage() {
     let (site, station) = filled(10);
     station.stop();
-    let unkept = Kept::of(site.start("station --listen tcp://127.0.0.1:0 --data data"));
-    site.start("data backup data copy").exits(0);
-    unkept.stop();
-    let station = Kept::start(&site, "copy");
+    LogStore::mark_unkept(&site.folder.join("data"), &[]);
+    check(&site, "data", 0);
+    let station = Kept::start(&site, "data");
     let out = station.replay(&site, "--json").exits(1).out();
     assert!(out.contains(r#""gap","reason":"expired""#), "{out}");
     station.stop();
-    assert_eq!(check(&site, "copy", 0)[0]["entries"], 11);
+    assert_eq!(check(&site, "data", 0)[0]["entries"], 11);
 }

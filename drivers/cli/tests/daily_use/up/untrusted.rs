@@ -206,6 +206,15 @@ fn an_untrusted_station_gets_the_settings_in_force_and_no_comment() {
 }
 
 #[test]
+fn an_untrusted_station_is_told_even_the_default_policy_of_a_full_log() {
+    let (site, service) = realm(&[]);
+    service.stops("-TERM", 0);
+    let _port = invite(&site, "relay");
+    let given = site.read("relay/station.toml");
+    assert!(given.contains("keep_full = \"refuse\""), "{given}");
+}
+
+#[test]
 #[ignore = "slow"]
 fn a_refused_station_changes_nothing() {
     let (site, service) = realm(&["alice"]);

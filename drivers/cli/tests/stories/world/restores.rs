@@ -23,7 +23,8 @@ impl World<'_> {
     pub(super) fn back_up(&mut self, host: usize, is_complete: bool) -> Outcome {
         let (layout, folder) = (self.hosts.layout, self.new_folder());
         let name = layout.hosts()[host];
-        (self.shell).must(&format!("tidings data backup {name} {folder}"))?;
+        let line = format!("tidings data backup {name} {folder}");
+        self.shell.expect(&line, &[i32::from(!is_complete)])?;
         let holders = match layout == Layout::JetStream && is_complete {
             true => vec![host, NATS],
             false => vec![host],

@@ -77,6 +77,11 @@ impl Untrusted {
         station["listen"] = value(format!("tls://{listen}"));
         station["key"] = value("station.key");
         station["data"] = value("data");
+        // Its own log may remember another policy, and its release may have another default.
+        station["keep_full"] = value(match settings.keep.refuses_when_full() {
+            Some(false) => "evict",
+            _ => "refuse",
+        });
         if let Some(mut listener) = settings.websocket.address {
             if listener.port() == listen.port() {
                 return Err(Failure::usage(format!(

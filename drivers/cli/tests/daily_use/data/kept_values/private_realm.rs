@@ -17,7 +17,10 @@ fn up(site: &Site, flags: &str) -> Process {
 #[ignore = "slow"]
 fn a_device_invited_400_days_later_reads_a_setting_with_the_name_of_its_former_publisher() {
     let Some(site) = Site::shifted() else { return };
-    let service = up(&site, &format!("--keep-bytes 1MiB --keep-last {FILTER}"));
+    let service = up(
+        &site,
+        &format!("--keep-bytes 1MiB --keep-full evict --keep-last {FILTER}"),
+    );
     site.start("invite team desk").exits(0);
     let desk = "--config desk/node.toml";
     site.start(&format!("pub demo/acme/settings/pump {desk} -m fast"))

@@ -66,6 +66,18 @@ async fn only_a_flag_of_this_run_narrows_the_limits_of_a_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_saved_evict_applies_to_a_new_stream() {
+    let Some(nats) = Nats::start("") else { return };
+    let (site, service) = realm(&[]);
+    service.stops("-TERM", 0);
+    let saved = site.read("team/station.toml") + "keep_full = \"evict\"\n";
+    site.write("team/station.toml", saved);
+    let _host = up(&site, &format!("team --backbone {}", nats.url()));
+    let config = nats.config(&log_stream()).await;
+    assert_eq!(config.discard, DiscardPolicy::Old);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_log_that_was_left_behind_is_a_gap_until_it_is_uploaded() {
     let Some(nats) = Nats::start("") else { return };
@@ -124,7 +136,7 @@ fn a_lost_stream_is_a_gap_and_a_backup_brings_its_history_back() {
     hosts.ups[0] = None;
     nats.stop();
     site.start("data backup team keys")
-        .exits(0)
+        .exits(1)
         .logged("lacks the history");
     site.start("data upload keys")
         .exits(2)

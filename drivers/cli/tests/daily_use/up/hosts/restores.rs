@@ -2,9 +2,10 @@
 
 use super::Hosts;
 use super::moves::{replay, up};
-use crate::backbone::nats::{Nats, shell};
+use super::uploads;
+use crate::backbone::nats::{Nats, log_stream, shell};
 use crate::common::{numbers, wait_until};
-use crate::daily_use::monitoring::{between, request};
+use crate::daily_use::monitoring::{between, monitored_at, request};
 use crate::daily_use::site::{Site, is_available};
 use crate::daily_use::up::{publish, realm};
 
@@ -50,7 +51,8 @@ fn a_backup_without_its_backbone_says_so_and_still_brings_its_revocations() {
     site.start("invite team --revoke eve").exits(0);
     host.stops("-TERM", 0);
     nats.stop();
-    site.start("data backup team newer").exits(0);
+    let backup = site.start("data backup team newer").exits(1);
+    backup.logged("lacks the history and the records");
     let check = site.start("data check newer").exits(1).out();
     assert!(
         check.contains("lacks the history and the records"),
@@ -109,6 +111,61 @@ fn a_running_host_reports_a_lost_stream_and_the_restore_keeps_what_came_since() 
     assert_eq!(read.out(), numbers(0, 121));
     site.start("data upload copy").exits(0).logged("already");
     host.stops("-TERM", 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_station_on_a_download_gives_a_gap_unless_the_stream_was_sealed() {
+    let Some(nats) = Nats::start("") else { return };
+    let mut site = Site::new();
+    site.station = nats.station(&["--keep=demo"]);
+    site.publish("", numbers(0, 5)).exits(0);
+    site.shell("mkdir host").exits(0);
+    let backbone = format!("--backbone {} --backbone-realm demo", nats.url());
+    site.start(&format!("data backup host backup {backbone}"))
+        .exits(0);
+    site.publish("", numbers(5, 10)).exits(0);
+    nats.edit(&log_stream(), |config| config.sealed = true)
+        .await;
+    site.start(&format!("data backup host moved {backbone}"))
+        .exits(0);
+
+    for (folder, lines, code) in [("backup", 5, 1), ("moved", 10, 0)] {
+        let _station;
+        (site, _station, _) = monitored_at(site, &format!("--data {folder}/data --keep demo"));
+        let read = uploads::replay(&site, &site.station.address, "start").exits(code);
+        assert_eq!(read.out(), numbers(0, lines));
+        assert_eq!(read.err().contains("restored"), code == 1, "{}", read.err());
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_uploaded_backup_gives_a_gap_but_a_stopped_folder_does_not() {
+    let Some(nats) = Nats::start("") else { return };
+    let site = uploads::stopped_station("old\n", &[]);
+    site.start("data backup data copy").exits(0);
+    for (folder, code) in [("copy", 1), ("data", 0)] {
+        let name = format!("--backbone-name={folder}");
+        upload(&site, &nats, &format!("{folder} {name}"));
+        let station = nats.station(&["--keep=demo", &name]);
+        let read = uploads::replay(&site, &station.address, "start");
+        assert_eq!(read.exits(code).out(), "old\n");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_backup_gives_no_gap_if_the_stream_shows_that_nothing_has_followed_it() {
+    let Some(nats) = Nats::start("") else { return };
+    let (site, service) = realm(&["alice"]);
+    publish(&site, "alice", "-m old").exits(0);
+    service.stops("-TERM", 0);
+    up(&site, &format!("team --backbone {}", nats.url())).stops("-TERM", 0);
+    site.start("data backup team copy").exits(0);
+    upload(&site, &nats, "copy");
+    let _host = up(&site, "copy");
+    assert_eq!(replay(&site, "--since start").exits(0).out(), "old\n");
 }
 
 #[test]

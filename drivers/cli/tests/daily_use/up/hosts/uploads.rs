@@ -37,7 +37,7 @@ pub(super) fn replay(site: &Site, address: &str, since: &str) -> Process {
 fn a_history_that_does_not_fit_is_refused_and_its_removed_start_stays_a_gap() {
     let Some(nats) = Nats::start("") else { return };
     let lines = String::from_iter((0..100).map(|number| format!("{number:030000}\n")));
-    let site = stopped_station(&lines, &["--keep-bytes=2MiB"]);
+    let site = stopped_station(&lines, &["--keep-bytes=2MiB", "--keep-full=evict"]);
     upload(&site, &nats, "--keep-bytes 1MiB")
         .exits(2)
         .logged("raise --keep-bytes");
@@ -68,7 +68,7 @@ fn a_cut_log_survives_a_crash_of_the_whole_cluster() {
         return;
     };
     let lines = String::from_iter((0..50).map(|number| format!("{number:030000}\n")));
-    let site = stopped_station(&lines, &["--keep-bytes=1MiB"]);
+    let site = stopped_station(&lines, &["--keep-bytes=1MiB", "--keep-full=evict"]);
     upload(&site, &cluster[0], "--keep-bytes 8MiB").exits(0);
     let read = |cluster: &[Nats]| {
         let station = cluster[0].station(&["--keep=demo"]);
