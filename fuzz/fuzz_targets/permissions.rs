@@ -117,8 +117,9 @@ fuzz_target!(|data: &[u8]| {
                     id,
                     realm: realm(),
                     filter,
-                    resume, worker: false,
-});
+                    resume,
+                    worker: false,
+                });
                 assert_eq!(
                     ask(&mut station, &mut links[at], at, id, &frame),
                     Some(expected),

@@ -391,8 +391,9 @@ impl Far {
             id,
             realm: realm(),
             filter,
-            resume: None, worker: false,
-};
+            resume: None,
+            worker: false,
+        };
         self.frame(machine, now, &Frame::Subscribe(subscribe))
     }
 

@@ -145,7 +145,9 @@ fn only_a_worker_gets_anycasts_also_after_a_reconnection() {
     };
     assert_eq!(send_job(&mut device), NOTHING);
     let now = device.uptime();
-    let worker = device.node.subscribe_worker(now, REALM, TOPIC, Sources::Open);
+    let worker = device
+        .node
+        .subscribe_worker(now, REALM, TOPIC, Sources::Open);
     device.run(500);
     assert_eq!(send_job(&mut device), ["2"]);
     device.cut();

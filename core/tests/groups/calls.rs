@@ -330,8 +330,9 @@ fn no_node_can_receive_or_swallow_the_calls_of_another() {
                         id,
                         realm,
                         filter,
-                        resume, worker: false,
-}),
+                        resume,
+                        worker: false,
+                    }),
                 )
                 .map(drop)
                 .unwrap();

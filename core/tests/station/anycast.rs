@@ -103,8 +103,9 @@ fn close_mailboxes() -> (tidings::Station, Far) {
                 id,
                 realm: realm(),
                 filter: topic,
-                resume: None, worker: false,
-},
+                resume: None,
+                worker: false,
+            },
             limits: wire::CreditLimits {
                 items: 32,
                 bytes: 1 << 20,

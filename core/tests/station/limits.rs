@@ -8,9 +8,7 @@ mod fleet;
 use tidings::code::PublishRefusal;
 use tidings::sim::Net;
 use tidings::wire::{Frame, ResumeOutcome};
-use tidings::{
-    Binding, Intake, LinkEvent, Misuse, Outcome, Publish, Refusal, Sources, Subscribe,
-};
+use tidings::{Binding, Intake, LinkEvent, Misuse, Outcome, Publish, Refusal, Sources, Subscribe};
 
 use crate::common::pubsub::subscribe;
 use crate::common::{Fact, Far, TOPIC, at, id_of, realm, secs, signer};

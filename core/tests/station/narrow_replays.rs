@@ -95,8 +95,9 @@ trait Site {
                 id: 1,
                 realm: realm(),
                 filter,
-                resume: None, worker: false,
-},
+                resume: None,
+                worker: false,
+            },
             limits: CreditLimits {
                 items: 1 << 40,
                 bytes: 1 << 40,

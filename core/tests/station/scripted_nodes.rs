@@ -155,8 +155,9 @@ impl ScriptedNodes {
             id: self.last_id,
             realm: realm(),
             filter,
-            resume, worker: false,
-};
+            resume,
+            worker: false,
+        };
         assert_eq!(
             self.send(node, Some(Frame::Subscribe(request))),
             Intake::Open

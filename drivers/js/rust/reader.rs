@@ -57,7 +57,10 @@ impl Reader {
     /// time, or `true` for the present. `position` is `null` in the first run of a reader that
     /// resumes. `proof` has the start and the end that tallies must prove. There, 0 requires the
     /// beginning, and no end.
-    #[allow(clippy::too_many_arguments, reason = "JavaScript passes each option by itself")]
+    #[allow(
+        clippy::too_many_arguments,
+        reason = "JavaScript passes each option by itself"
+    )]
     pub fn start(
         node: &Node,
         filter: &str,

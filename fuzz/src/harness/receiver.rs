@@ -69,8 +69,9 @@ impl Receiver {
             id: 1,
             realm: realm(),
             filter: TOPIC,
-            resume: None, worker: false,
-}));
+            resume: None,
+            worker: false,
+        }));
         receiver
     }
 

@@ -52,8 +52,9 @@ fn resume(harness: &mut Harness<'_>, at: usize, [a, b, c]: [u8; 3]) -> Option<()
         id,
         realm: realm(),
         filter: FILTERS[usize::from(b % 5)],
-        resume: Some(position), worker: false,
-};
+        resume: Some(position),
+        worker: false,
+    };
     harness.frame(at, &Frame::Subscribe(subscribe));
     Some(())
 }

@@ -52,7 +52,7 @@ pub fn step(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) -> bool {
                 0
             },
             worker: false,
-}),
+        }),
         13 => Frame::InterestAck(InterestAck {
             accepted: &accepted,
             to_version: state.announced.saturating_sub(u64::from(a % 4)),

@@ -67,8 +67,9 @@ fn subscribe(harness: &mut Harness<'_>, at: usize, [a, b, c]: [u8; 3]) {
                 .filter(|_| c & 2 == 0)
                 .map_or(RunId::new([c; 8]), |position| position.run),
             offset: u64::from(c >> 2 & 31),
-        }), worker: false,
-};
+        }),
+        worker: false,
+    };
     let wall = harness.now().wall;
     let times = [
         WallMs::new(0),

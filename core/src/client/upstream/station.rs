@@ -8,7 +8,9 @@ use crate::base::time::Now;
 use crate::link::Peer;
 use crate::link::connection::Connection;
 use crate::link::wait::LinkClock;
-use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS, TALLIES, WORKERS};
+use crate::wire::capability::{
+    BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS, TALLIES, WORKERS,
+};
 use crate::{LinkId, NodeId, StationRef};
 
 /// The station that gets a request.

@@ -206,7 +206,8 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
     ) -> SubscriptionId {
         let id = SubscriptionId(self.next_subscription);
         let jitter = Seed::new(self.entropy.draw()).fork("subscribe");
-        let subscription = Subscription::new(id, realm, filter, (sources, is_worker), jitter, saved);
+        let subscription =
+            Subscription::new(id, realm, filter, (sources, is_worker), jitter, saved);
         let added = self.subscriptions.push(subscription).is_ok();
         debug_assert!(added, "check_subscribe checks for room");
         self.next_subscription = id.0.wrapping_add(1);

@@ -229,7 +229,12 @@ impl Announcer {
     ///
     /// Only a peer that has `batches` learns which claims need single signatures, and only one that
     /// `knows_workers` learns which have a worker.
-    pub(super) fn flush(&mut self, now: Instant, (batches, knows_workers): (bool, bool), mut send: impl FnMut(&Frame<'_>)) {
+    pub(super) fn flush(
+        &mut self,
+        now: Instant,
+        (batches, knows_workers): (bool, bool),
+        mut send: impl FnMut(&Frame<'_>),
+    ) {
         let due = self.poll_timeout().is_some_and(|at| at <= now);
         let Some(session) = self.session.as_mut().filter(|_| due) else {
             return;
@@ -253,7 +258,8 @@ impl Announcer {
             // The frame's type states the options of all entries that it adds.
             let (single, worker) = session.changed.first().map(form).unwrap_or_default();
             let fitting = take_fitting(&mut session.changed, &mut room).into_iter();
-            let (added, others): (Vec<_>, _) = fitting.partition(|key| form(key) == (single, worker));
+            let (added, others): (Vec<_>, _) =
+                fitting.partition(|key| form(key) == (single, worker));
             session.changed.extend(others);
             // One frame without entries ends the full set.
             let empty = removed.is_empty() && added.is_empty();

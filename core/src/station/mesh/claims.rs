@@ -54,7 +54,12 @@ impl Claims {
     }
 
     /// Applies a change, whose added entries get `options`.
-    pub(super) fn apply(&mut self, frame: &Interest<'_>, options: ClaimOptions, limit: usize) -> Update {
+    pub(super) fn apply(
+        &mut self,
+        frame: &Interest<'_>,
+        options: ClaimOptions,
+        limit: usize,
+    ) -> Update {
         if frame.to_version <= self.version {
             return Update::Late;
         } else if frame.from_version == 0 {

@@ -42,8 +42,9 @@ impl Exchange {
                 id,
                 realm,
                 filter,
-                resume, worker: false,
-},
+                resume,
+                worker: false,
+            },
             limits: CreditLimits {
                 items: most,
                 bytes: most,

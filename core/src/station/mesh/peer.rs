@@ -236,7 +236,8 @@ impl Peer {
     }
 
     fn send_due(&mut self, now: Now, mut send: impl FnMut(&Frame<'_>)) {
-        self.announcer.flush(now.mono, (self.batches, self.knows_workers), &mut send);
+        self.announcer
+            .flush(now.mono, (self.batches, self.knows_workers), &mut send);
         if let Some(sync) = self.reader.poll_sync(now, self.barrier.needs_sync()) {
             self.barrier.handle_sync_sent();
             send(&sync);

@@ -164,7 +164,9 @@ fn established<'a>(
             Ok(Frame::Rules(required(digest)?))
         }
         "checkpoint" if has(CHECKED_POSITIONS | HISTORY) => checkpoint(entries),
-        "subscribe_paced" if has(CREDIT) => subscribe_paced(entries, worker).map(Frame::SubscribePaced),
+        "subscribe_paced" if has(CREDIT) => {
+            subscribe_paced(entries, worker).map(Frame::SubscribePaced)
+        }
         "subscribe_tallied" if has(TALLIES) => {
             subscribe_paced(entries, worker).map(Frame::SubscribeTallied)
         }

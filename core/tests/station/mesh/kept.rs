@@ -7,8 +7,8 @@ mod full;
 mod history;
 pub(crate) mod latest;
 mod peers;
-mod workers;
 mod settings;
+mod workers;
 
 use tidings::code::{ObjectFault, PublishRefusal};
 use tidings::{Batches, Outcome, Start, Subscribe};

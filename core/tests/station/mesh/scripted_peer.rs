@@ -100,8 +100,9 @@ impl PeeredStation {
             add,
             remove,
             to_version,
-            from_version, worker: false,
-}));
+            from_version,
+            worker: false,
+        }));
         self.station.status().peers[0].claims
     }
 

@@ -41,8 +41,9 @@ impl TwinLinks {
                 id: wanted.id,
                 realm: realm(),
                 filter: wanted.filter,
-                resume: None, worker: false,
-});
+                resume: None,
+                worker: false,
+            });
             let taken = far.frame(&mut nodes.station, now, &subscribe);
             assert_eq!(taken, Ok(Intake::Open));
             far.id

@@ -147,8 +147,9 @@ fn a_replay_has_the_publications_themselves() {
         id: 1,
         realm: realm(),
         filter: TOPIC,
-        resume: Some(position), worker: false,
-});
+        resume: Some(position),
+        worker: false,
+    });
     assert_eq!(nodes.send(other, Some(subscribe)), Intake::Open);
     assert_eq!(nodes.bodies(other, at(0))[1..], live[..]);
 }
@@ -493,8 +494,9 @@ fn one_node_opens_a_quarter_of_the_realms_whatever_links_it_has_and_others_have_
             id,
             realm: tidings::RealmId::of_name(name),
             filter: TOPIC,
-            resume: None, worker: false,
-};
+            resume: None,
+            worker: false,
+        };
         let taken = far.frame(&mut station, at(0), &Frame::Subscribe(subscribe));
         assert!(taken.is_ok());
         let body = far.read(&mut station as &mut dyn Machine, at(0)).remove(0);

@@ -20,9 +20,9 @@ async fn each_anycast_reaches_one_worker_whatever_their_filters() {
     let publisher = connect(&a).await;
     let _other = subscribe(&b, request("demo/a/**").worker()).await;
     let _watchers = [
- subscribe(&a, request("demo/a")).await,
- subscribe(&b, request("**")).await,
-];
+        subscribe(&a, request("demo/a")).await,
+        subscribe(&b, request("**")).await,
+    ];
     assert_eq!(
         publisher.publish(fact(0).one()).await.unwrap(),
         Outcome::Refused(PublishRefusal::NoWorker)

@@ -25,7 +25,10 @@ fn a_worker_gets_every_job_beside_a_watcher_and_a_job_without_a_worker_fails() {
 #[test]
 fn a_counted_run_reports_the_anycasts_beyond_its_count() {
     let site = Site::new();
-    for flags in ["--worker --count 1", "--worker --count 1 --resume positions"] {
+    for flags in [
+        "--worker --count 1",
+        "--worker --count 1 --resume positions",
+    ] {
         let sub = site.sub(flags);
         // It then reads all of them at once.
         sub.running.signal("-STOP");

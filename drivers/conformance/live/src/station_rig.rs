@@ -202,8 +202,9 @@ pub(crate) fn subscription(filter: &str, resume: Option<Position>) -> Subscribe<
         id: 1,
         realm: facts::realm(),
         filter,
-        resume, worker: false,
-}
+        resume,
+        worker: false,
+    }
 }
 
 /// Connects with a new key.

@@ -121,8 +121,9 @@ impl Live {
             id: SUBSCRIPTION,
             realm: realm(),
             filter: step.text("filter")?,
-            resume: step.get("resume").map(position).transpose()?, worker: false,
-});
+            resume: step.get("resume").map(position).transpose()?,
+            worker: false,
+        });
         // Subscribers take turns with the seeds from 128 up, which no other party uses.
         history.subscriptions = history.subscriptions.wrapping_add(1);
         let mut peer = Peer::node(&mut self.station, now, &key(128 | history.subscriptions), 0)?;

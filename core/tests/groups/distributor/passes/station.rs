@@ -70,8 +70,9 @@ impl Holder {
             id: self.last_id,
             realm: Deployment::realm(),
             filter,
-            resume: None, worker: false,
-}
+            resume: None,
+            worker: false,
+        }
     }
 
     fn subscribe(&mut self, site: &mut Deployment, filter: &str) -> String {

@@ -188,7 +188,10 @@ fn keeping_attracts_no_anycast() {
     let mut mesh = keeping(2, &Store::default());
     let publisher = mesh.node(&[0]);
     mesh.send(publisher, 1, TOPIC, true);
-    assert_eq!(mesh.outcomes, [Outcome::Refused(tidings::code::PublishRefusal::NoWorker)]);
+    assert_eq!(
+        mesh.outcomes,
+        [Outcome::Refused(tidings::code::PublishRefusal::NoWorker)]
+    );
     let worker = mesh.worker(&[1]);
     mesh.send(publisher, 1, TOPIC, true);
     assert_eq!(mesh.words(worker), ["2"]);

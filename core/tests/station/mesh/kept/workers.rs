@@ -15,7 +15,9 @@ const NO_WORKER: Outcome = Outcome::Refused(PublishRefusal::NoWorker);
 /// Starts a node with a view, a reader of last values and two watchers, and returns the last three.
 fn bystanders(mesh: &mut MeshNet, station: usize) -> [Reader; 3] {
     let (node, now) = (mesh.node(&[station]), mesh.now());
-    let view = mesh.client(node).open_view(now, realm(), "**", Sources::Open);
+    let view = mesh
+        .client(node)
+        .open_view(now, realm(), "**", Sources::Open);
     view.expect("a valid filter");
     let wide = Subscribe::new(realm(), "**", Sources::Open);
     let requests = [open().history(Start::Last).reading(), open(), wide];
@@ -175,10 +177,12 @@ fn a_job_from_a_peer_without_the_capability_goes_to_a_watcher_only_if_no_worker_
             .map(|(key, worker)| subscriber(station, key, WORKERS, worker));
         move_to(station, at(2000));
         let bodies = peer.read(station, at(2000));
-        let claims = bodies.iter().filter_map(|body| match Frame::decode_with(body, WORKERS) {
-            Ok(Frame::Interest(claim)) if claim.add.count_left() > 0 => Some(claim.worker),
-            _ => None,
-        });
+        let claims = bodies
+            .iter()
+            .filter_map(|body| match Frame::decode_with(body, WORKERS) {
+                Ok(Frame::Interest(claim)) if claim.add.count_left() > 0 => Some(claim.worker),
+                _ => None,
+            });
         assert_eq!(claims.max(), Some(false), "the peer knows only `interest`");
         for seq in 1..=4 {
             let job = Fact {

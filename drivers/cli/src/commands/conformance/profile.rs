@@ -4,7 +4,8 @@
 use clap::ValueEnum;
 use tidings_live_cases::profiles::{Kind, optional_cases};
 use tidings_live_cases::{
-    Case, credit_cases, history_cases, publisher_cases, rig, run_cases, station_cases, station_rig, worker_cases,
+    Case, credit_cases, history_cases, publisher_cases, rig, run_cases, station_cases, station_rig,
+    worker_cases,
 };
 
 use crate::terminal::exit::Failure;
