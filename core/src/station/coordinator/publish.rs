@@ -272,10 +272,10 @@ impl Station {
         }
         let freshness = Freshness::at(now.wall);
         // The station keeps no entry where copies are recognised elsewhere: by the station that
-        // takes a relayed anycast, or by a shared log. If an entry of a peer's log is out of date,
-        // subscribers recognise its copies by their numbers.
+        // takes a relayed anycast, by the parties of a call, or by a shared log. If an entry of a
+        // peer's log is out of date, subscribers recognise its copies by their numbers.
         let is_untracked = match publication.one {
-            true => self.relay_origin(input).is_some(),
+            true => call::is_call_topic(publication.topic) || self.relay_origin(input).is_some(),
             false if input.entry_dates.is_some() => publication.check_dates(freshness).is_err(),
             false => log.is_shared(),
         };

@@ -80,11 +80,9 @@ impl Submission<'_> {
     }
 
     /// Whether to admit it even if the station cannot tell it from a copy, because a refusal would
-    /// lose what a peer has accepted. Readers drop the copies of a log's entry, and the parties of
-    /// a call those of its messages.
+    /// lose what a peer has accepted. Readers drop the copies of a log's entry.
     pub(super) fn may_repeat(&self) -> bool {
         self.entry_dates.is_some()
-            || self.via == Via::Mesh && crate::call::is_call_topic(self.publication.topic)
     }
 
     /// The claimants that have a subscriber for the publication. For an anycast, that is a worker.

@@ -1,57 +1,64 @@
-//! A reply that crosses a mesh in which the caller's station has reached a limit.
+//! Calls through stations that can remember only a few publications.
 
-use tidings::call::{Call, CallError, CallId, ServiceId};
-use tidings::code::PublishRefusal;
+use tidings::call::Call;
 use tidings::testbed::{Host, Setup, Testbed};
 use tidings::{Duration, RealmId, StationLimits};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Adds a node that dials only one station, and serves the procedure `echo`.
-fn add_node(bed: &mut Testbed, station: usize) -> (Host, ServiceId) {
-    let node = bed.add_node();
-    bed.dial_only(node, bed.station(station));
-    bed.restart(node);
-    let service = bed.with(node, |it, now| {
-        it.serve(now, RealmId::of_name("demo"), "echo")
-    });
-    bed.run_for(SECOND / 100);
-    (node, service.unwrap())
-}
-
-fn call(bed: &mut Testbed, caller: Host, target: Host) -> CallId {
-    let call = Call::new(RealmId::of_name("demo"), bed.id(target), "echo", vec![1]);
-    let id = bed.with(caller, |it, now| it.call(now, &call));
-    bed.run_for(SECOND / 100);
-    id.unwrap()
-}
-
-#[test]
-fn a_reply_from_a_peer_passes_a_station_that_can_remember_no_more() {
-    let mut bed = Testbed::new(Setup::open().stations(2).configure(|config| {
+/// Makes many times more calls than a station could remember, and than a target's credit.
+fn answers_each_call_once(stations: usize, dial: impl Fn(&mut Testbed, [Host; 2])) {
+    let mut bed = Testbed::new(Setup::open().stations(stations).configure(|config| {
         let mut limits = StationLimits::default();
         limits.dedup_entries = 16;
         config.limits(limits)
     }));
-    let ((caller, _), (target, service)) = (add_node(&mut bed, 0), add_node(&mut bed, 1));
-    let open = call(&mut bed, caller, target);
-    let request = bed.with(target, |it, _| it.poll_request(service)).unwrap();
-
-    // These calls fill the table of the caller's station alone.
-    let mut last_result = None;
-    for _ in 0..16 {
-        let (node, _) = add_node(&mut bed, 0);
-        let id = call(&mut bed, node, node);
-        last_result = bed.with(node, |it, _| it.poll_reply(id));
-    }
-    let refusal = CallError::PublishRefused(PublishRefusal::DedupFull);
-    assert_eq!(last_result, Some(Err(refusal)));
-
-    let replied = bed.with(target, |it, now| it.reply(now, request.id, Ok(&[2])));
-    replied.unwrap();
+    let (realm, caller, target) = (RealmId::of_name("demo"), bed.add_node(), bed.add_node());
+    dial(&mut bed, [caller, target]);
+    let service = bed.with(target, |it, now| it.serve(now, realm, "echo"));
+    let service = service.unwrap();
     bed.run_for(SECOND);
-    assert_eq!(
-        bed.with(caller, |it, _| it.poll_reply(open)),
-        Some(Ok(vec![2]))
-    );
+
+    let calls = Vec::from_iter((0..100).map(|number| {
+        let call = Call::new(realm, bed.id(target), "echo", vec![number]);
+        bed.with(caller, |it, now| it.call(now, &call)).unwrap()
+    }));
+    let mut runs = 0;
+    for _ in 0..20 {
+        bed.run_for(SECOND / 10);
+        while let Some(request) = bed.with(target, |it, _| it.poll_request(service)) {
+            let replied = bed.with(target, |it, now| {
+                it.reply(now, request.id, Ok(&request.body))
+            });
+            replied.unwrap();
+            runs += 1;
+        }
+    }
+    for (call, number) in calls.into_iter().zip(0..) {
+        let reply = bed.with(caller, |it, _| it.poll_reply(call));
+        assert_eq!(reply, Some(Ok(vec![number])));
+    }
+    assert_eq!(runs, 100);
+    bed.run_until(60 * SECOND, |bed| bed.is_settled());
+    bed.check().unwrap();
+}
+
+#[test]
+fn calls_take_no_room_in_the_table_of_copies() {
+    answers_each_call_once(1, |_, _| {});
+}
+
+#[test]
+fn calls_cross_a_mesh_without_room_in_its_tables() {
+    answers_each_call_once(2, |bed, nodes| {
+        for (station, node) in nodes.into_iter().enumerate() {
+            bed.dial_only(node, bed.station(station));
+            bed.restart(node);
+        }
+    });
+}
+
+#[test]
+fn the_copies_from_several_stations_do_not_use_up_the_credit_of_a_target() {
+    answers_each_call_once(3, |_, _| {});
 }
