@@ -80,8 +80,8 @@ pub struct StationLimits {
     /// The station may use as much again for publications that wait for slow subscribers. Beyond
     /// that, their links wait.
     pub read_bytes: usize,
-    /// The longest publication object, in bytes. Default 1,048,000. A longer one is refused with
-    /// `too_large`.
+    /// The longest publication object, in bytes. Default 1,048,448, which is all that the default
+    /// `max_frame` lets a node send. A longer one is refused with `too_large`.
     pub publication_bytes: usize,
     /// Peers in the mesh: at most 1000. Default 64. The links that the station dials to its peers
     /// may exceed `links`.
@@ -120,7 +120,7 @@ impl Default for StationLimits {
             answers: 4096,
             ones_per_link: 64,
             read_bytes: 64 << 20,
-            publication_bytes: 1_048_000,
+            publication_bytes: crate::wire::DEFAULT_MAX_FRAME as usize - crate::wire::MAX_HEAD,
             peers: 64,
             claims_per_peer: room_for(SEQUENCES),
             peer_ring_items: 100_000,

@@ -66,6 +66,21 @@ fn a_sender_without_the_group_leaves_its_facts_to_one_that_has_it() {
 }
 
 #[test]
+fn a_default_station_takes_the_longest_fact_that_an_outbox_takes() {
+    let site = Site::new();
+    site.keygen("key");
+    let reader = site.sub("--count 1");
+    // The other fields of a publication take under 400 bytes.
+    let longest = format!("{}\n", "x".repeat(1_048_048));
+    let publish = |line: &str| site.publish("--key key --outbox box", line.to_owned());
+    publish(&longest).exits(0);
+    assert_eq!(status(&site, "box")["set_aside"], 0);
+    assert!(reader.exits(0).out() == longest);
+    let refused = publish(&"x".repeat(1_048_449)).exits(2);
+    refused.logged("1,048,448 bytes are allowed");
+}
+
+#[test]
 fn in_a_realm_that_is_not_kept_facts_wait_for_a_subscriber() {
     let site = Site::new();
     site.keygen("key");
