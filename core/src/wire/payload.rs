@@ -30,10 +30,15 @@ pub const MAX_PAYLOAD_DEPTH: usize = MAX_DEPTH - 1;
 /// publication.
 pub const MAX_PAYLOAD_ITEMS: u32 = MAX_ITEMS - 64;
 
+/// The length in bytes at which encoding a payload stops, because no frame can be longer. A node's
+/// own limit is usually lower, as it follows the `max_frame` of its stations.
+pub const MAX_PAYLOAD_BYTES: usize = super::MAX_MAX_FRAME as usize;
+
 /// Encodes a value as a payload.
 ///
 /// # Errors
-/// The value cannot be represented on the wire.
+/// The value cannot be represented on the wire. Encoding stops at the first part that exceeds a
+/// limit, before that part is copied.
 pub fn to_payload<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, PayloadError> {
     ser::to_vec(value)
 }

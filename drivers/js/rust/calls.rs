@@ -22,12 +22,13 @@ pub fn call(
     realm: &str,
     target: &str,
     procedure: &str,
-    body: Vec<u8>,
+    body: &Uint8Array,
     timeout: Option<f64>,
 ) -> Result<Step, Failure> {
     let realm = realm::parse(realm).map_err(Failure::invalid)?;
     let target = parse::node_id(target).map_err(Failure::invalid)?;
-    let (node, mut call) = (node.0.clone(), Call::new(realm, target, procedure, body));
+    let mut call = Call::new(realm, target, procedure, copy_of(body));
+    let node = node.0.clone();
     if let Some(timeout) = timeout {
         call = call.timeout(duration(timeout));
     }
@@ -79,13 +80,20 @@ impl Request {
         millis(self.0.time_left())
     }
 
-    pub fn reply(self, body: &[u8]) -> Result<bool, Failure> {
-        is_sent(self.0.reply(body))
+    pub fn reply(self, body: &Uint8Array) -> Result<bool, Failure> {
+        is_sent(self.0.reply(copy_of(body)))
     }
 
     pub fn fail(self, text: &str) -> Result<bool, Failure> {
         is_sent(self.0.fail(text))
     }
+}
+
+/// Copies at most one byte beyond the limit, which makes the node refuse the body. The module's
+/// memory never shrinks, so the copy of a huge body would stay.
+fn copy_of(body: &Uint8Array) -> Vec<u8> {
+    body.subarray(0, tidings::call::MAX_BODY as u32 + 1)
+        .to_vec()
 }
 
 fn is_sent(answered: Result<(), CallError>) -> Result<bool, Failure> {

@@ -277,11 +277,10 @@ export class Node extends Opaque implements AsyncDisposable {
 
   #offer(topic: string, payload: unknown, options: SendOptions, isSubmission: boolean) {
     checkOptions(options, ["anycast", "ttl", "signal"]);
-    const isEncoded = payload instanceof Cbor;
     const step = this.#engine.node.offer(
       text("the topic", topic),
-      isEncoded ? payload : encodable(payload),
-      isEncoded,
+      encodable(payload),
+      payload instanceof Cbor,
       flag("anycast", options.anycast),
       millis("ttl", options.ttl),
       isSubmission,

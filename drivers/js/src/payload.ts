@@ -4,11 +4,37 @@ import { isDate } from "./arguments.js";
 import { TidingsError } from "./errors.js";
 import { Cbor } from "./items.js";
 
-/** Ends the walk of a value that contains itself. The core has the exact limit. */
+// The core has the exact limits. These end the walk of a value that contains itself or is far too
+// large, before the value is copied.
 const MAX_DEPTH = 100;
+const MAX_ITEMS = 131_008;
+const MAX_BYTES = 16 << 20;
+
+/** The way to the present part, and how much came before it. */
+interface Walk {
+  keys: unknown[];
+  items: number;
+  bytes: number;
+}
 
 /** Returns the value with a `Map` in place of each object. An error names the faulty part. */
-export function encodable(value: unknown, keys: unknown[] = []): unknown {
+export function encodable(value: unknown): unknown {
+  const walk = { keys: [], items: 0, bytes: 0 };
+  if (!(value instanceof Cbor)) return convert(value, walk);
+  count(value, walk);
+  return value;
+}
+
+function count(value: unknown, walk: Walk): void {
+  if (typeof value === "string" || value instanceof Uint8Array) walk.bytes += value.length;
+  if (walk.bytes > MAX_BYTES) throw refuse([], "it has over 16 MiB; send it in parts");
+  walk.items += 1;
+  if (walk.items > MAX_ITEMS) throw refuse([], `it has over ${MAX_ITEMS} items; send it in parts`);
+}
+
+function convert(value: unknown, walk: Walk): unknown {
+  const keys = walk.keys;
+  count(value, walk);
   switch (typeof value) {
     case "boolean":
       return value;
@@ -25,7 +51,7 @@ export function encodable(value: unknown, keys: unknown[] = []): unknown {
   if (value === null || (value instanceof Uint8Array && !(value instanceof Cbor))) return value;
   if (keys.length > MAX_DEPTH) throw refuse([], "it contains itself, or is nested too deeply");
   // `undefined` and dates become what `JSON.stringify` makes of them.
-  if (Array.isArray(value)) return Array.from(value, (item, at) => part(item ?? null, keys, at));
+  if (Array.isArray(value)) return Array.from(value, (item, at) => part(item ?? null, walk, at));
   if (isDate(value)) {
     if (!Number.isNaN(value.getTime())) return value.toISOString();
     throw refuse(keys, "it is an invalid Date; use null or a string");
@@ -35,15 +61,15 @@ export function encodable(value: unknown, keys: unknown[] = []): unknown {
     if (typeof key !== "string" && typeof key !== "bigint" && !Number.isSafeInteger(key)) {
       throw refuse(keys, "a key is neither a string nor an integer; convert it");
     }
-    if (item !== undefined) map.set(encodable(key, keys), part(item, keys, key));
+    if (item !== undefined) map.set(convert(key, walk), part(item, walk, key));
   }
   return map;
 }
 
-function part(value: unknown, keys: unknown[], key: unknown): unknown {
-  keys.push(key);
-  const result = encodable(value, keys);
-  keys.pop();
+function part(value: unknown, walk: Walk, key: unknown): unknown {
+  walk.keys.push(key);
+  const result = convert(value, walk);
+  walk.keys.pop();
   return result;
 }
 

@@ -126,6 +126,10 @@ describe("payloads", { concurrency: 4 }, () => {
       ]),
       range(140_000),
       new Uint8Array(1 << 24),
+      // Their copies would use up the memory.
+      new Array(3000).fill("a".repeat(1_000_000)),
+      new Array(2 ** 32 - 1),
+      range(40).reduce((inner) => [inner, inner], 0),
       new Cbor([0x18, 0x01]),
       new Cbor(),
     ]) {

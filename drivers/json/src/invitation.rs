@@ -22,6 +22,8 @@ use tidings::pass::Pass;
 use tidings::{KeyId, RealmId};
 use zeroize::Zeroizing;
 
+/// The limit of a configuration file, which holds for an invitation in memory too.
+const MAX_BYTES: usize = 1 << 20;
 const FORMAT_FIELD: &str = "tidings_invitation";
 const KEY_HEAD: &str = "tidings-key-v1 ed25519 ";
 const GRANT_HEAD: &str = "tidings-grant-v1 ";
@@ -65,11 +67,16 @@ impl Invitation {
         trimmed(text).starts_with('{') || has_format_field(text)
     }
 
-    /// Reads an invitation. Unknown fields are ignored.
+    /// Reads an invitation of at most 1 MiB. Unknown fields are ignored.
     ///
     /// # Errors
     /// The message names the cause and the next step. It never quotes the text.
     pub fn parse(text: &str) -> Result<Self, String> {
+        if text.len() > MAX_BYTES {
+            return Err(
+                "it exceeds 1 MiB. check that it is what tidings invite --json wrote".into(),
+            );
+        }
         if is_wrapped(text) {
             return Err("other text surrounds it, such as quotes, a Markdown fence or a warning. keep only what tidings invite --json wrote, from { to }".into());
         }
@@ -206,6 +213,14 @@ mod tests {
             "key": format!("tidings-key-v1 ed25519 {}\n", "5e".repeat(32)),
             "later": true,
         })
+    }
+
+    #[test]
+    fn an_oversized_invitation_is_refused() {
+        let mut long = example();
+        long["later"] = json!(vec![0; 600_000]);
+        let refusal = Invitation::parse(&long.to_string()).unwrap_err();
+        assert!(refusal.starts_with("it exceeds 1 MiB"), "{refusal}");
     }
 
     #[test]

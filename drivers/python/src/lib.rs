@@ -57,6 +57,7 @@ mod native {
     fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {
         crate::logs::start();
         module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
+        module.add("MAX_BYTES", tidings::wire::MAX_PAYLOAD_BYTES)?;
         module.add("MAX_ITEMS", tidings::wire::MAX_PAYLOAD_ITEMS)?;
         module.add("FINISH", tidings_common::node::FINISH.as_secs_f64())
     }

@@ -2,6 +2,8 @@
 
 import collections
 import enum
+import mmap
+import tracemalloc
 
 import pytest
 from conftest import examples, typed
@@ -49,6 +51,25 @@ def test_a_cycle_and_a_huge_list_are_refused(node, exchange):
         with pytest.raises(tidings.PayloadError, match=limit):
             node.send("live/a", value)
     assert exchange(1) == 1
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        lambda: ["a" * 10**6] * 3000,
+        lambda: "\u00e9" * 200_000_000,
+        lambda: memoryview(mmap.mmap(-1, 2**30)),
+    ],
+)
+def test_a_huge_value_is_refused_before_it_is_copied(node, value):
+    value = value()
+    tracemalloc.start()
+    try:
+        with pytest.raises(tidings.PayloadError, match="over 16 MiB"):
+            node.send("live/a", value)
+        assert tracemalloc.get_traced_memory()[1] < 2**20
+    finally:
+        tracemalloc.stop()
 
 
 def test_a_subclass_travels_as_its_base(exchange):

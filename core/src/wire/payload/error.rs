@@ -41,6 +41,8 @@ pub enum PayloadError {
     MissingField(&'static str),
     /// The value is nested more than 63 levels deep.
     TooDeep,
+    /// The value takes more than 16 MiB, which no frame can hold. Send it in parts.
+    TooLarge,
     /// The value has more than 131,008 items. Each byte of a `Vec<u8>` is an item, so send binary
     /// data with `serde_bytes`.
     TooManyItems,
@@ -71,6 +73,7 @@ impl PayloadError {
             Self::InvalidValue => "invalid value for the type",
             Self::KeyKind => "a map key that is neither text nor integer",
             Self::TooDeep => "over 63 levels deep",
+            Self::TooLarge => "over 16 MiB, and by default a publication may have 1 MiB",
             Self::TooManyItems => "over 131008 items",
             Self::UnknownField => "unknown field",
             Self::UnknownVariant => "unknown enum variant",

@@ -10,7 +10,7 @@ use core::ops::Range;
 use serde::{Serialize, Serializer, ser};
 
 use super::human_readable::MARKER;
-use super::{MAX_PAYLOAD_DEPTH, MAX_PAYLOAD_ITEMS, PayloadError};
+use super::{MAX_PAYLOAD_BYTES, MAX_PAYLOAD_DEPTH, MAX_PAYLOAD_ITEMS, PayloadError};
 use crate::collections::sort;
 use crate::wire::cbor::{Counter, Writer, major};
 
@@ -43,10 +43,15 @@ impl To {
     }
 
     /// Like `item`, for a string. A payload that is one string then takes one allocation.
+    ///
+    /// Only strings need to check the length, because the limit on items bounds everything else.
     #[inline]
     fn string(&mut self, len: usize) -> Result<Writer<'_, Vec<u8>>, PayloadError> {
         let mut encoded = Counter(len);
         Writer::new(&mut encoded).bytes_head(len);
+        if encoded.0 > MAX_PAYLOAD_BYTES.saturating_sub(self.out.len()) {
+            return Err(PayloadError::TooLarge);
+        }
         self.out.reserve(encoded.0);
         self.item()
     }

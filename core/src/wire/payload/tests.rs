@@ -185,6 +185,24 @@ fn unrepresentable_values_are_refused() {
 }
 
 #[test]
+fn encoding_stops_at_the_part_that_passes_the_longest_frame() {
+    struct Parts(core::cell::Cell<usize>);
+    impl Serialize for Parts {
+        fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            let part = "a".repeat(1_000_000);
+            serializer.collect_seq((1..=40).map(|count| {
+                self.0.set(count);
+                &part
+            }))
+        }
+    }
+    let parts = Parts(0.into());
+    assert_eq!(to_payload(&parts).err(), Some(PayloadError::TooLarge));
+    assert_eq!(parts.0.get(), 17);
+    assert!(to_payload(&"a".repeat(16_000_000)).is_ok());
+}
+
+#[test]
 fn wrong_length_hints_are_corrected() {
     struct Unknown(usize);
     impl Serialize for Unknown {

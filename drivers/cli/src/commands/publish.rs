@@ -185,15 +185,11 @@ impl Sender<'_> {
             Content::Text(text) => Publish::raw(realm, topic, payload::text(&text)),
             Content::Bytes(bytes) => Publish::raw(realm, topic, payload::bytes(&bytes)),
             Content::Clearing => clearing_in(self.node, realm, topic),
-            Content::Json(value) => match Publish::new(realm, topic, &value) {
-                Ok(request) => request,
-                Err(fault) => {
-                    return self.reject(
-                        &format!("the wire cannot carry it ({fault})"),
-                        "simplify the value",
-                    );
-                }
-            },
+            Content::Json(Ok(payload)) => Publish::raw(realm, topic, payload),
+            Content::Json(Err(fault)) => {
+                let why = format!("the wire cannot carry it ({fault})");
+                return self.reject(&why, "simplify the value");
+            }
             Content::Invalid { why, bytes: None } => return self.reject(&why, "split it"),
             Content::Invalid {
                 why,

@@ -1,23 +1,37 @@
 //! Parses the JSON input of `tidings pub` strictly. Duplicate keys and oversized integers are
 //! errors, because the usual handling would silently change the data. `serde_json` limits nesting
 //! to 128 levels.
+//!
+//! A parsed value can take fifty times the memory of its text. So each one becomes a payload at
+//! once, and the parser stores no more of it than a payload can hold.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::fmt;
 use std::ops::Range;
 
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{
+    Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor,
+};
 use serde_json::{Map, Number, Value};
+use tidings::wire::{MAX_PAYLOAD_ITEMS, PayloadError, to_payload};
 
-/// Parses all values in `text`, or returns `None` if it ends inside a value. Errors count lines
+/// The most values on one line. They all wait in memory until the line has proved valid.
+const MAX_VALUES: usize = 500_000;
+
+/// The payload of a value, or why the wire cannot carry it.
+pub(crate) type Encoded = Result<Vec<u8>, PayloadError>;
+
+/// Encodes all values in `text`, or returns `None` if it ends inside a value. Errors count lines
 /// from `first_line`.
-pub(crate) fn read_all(text: &[u8], first_line: u64) -> Result<Option<Vec<Value>>, String> {
+pub(crate) fn read_all(text: &[u8], first_line: u64) -> Result<Option<Vec<Encoded>>, String> {
     let text = check_integers(text)?;
     let values = serde_json::Deserializer::from_slice(&text).into_iter();
-    match values
-        .map(|value| value.map(|Strict(value)| value))
-        .collect()
-    {
+    let encoded = values.map(|value| value.map(|Strict(value)| to_payload(&value)));
+    match encoded.take(MAX_VALUES + 1).collect::<Result<Vec<_>, _>>() {
+        Ok(values) if values.len() > MAX_VALUES => {
+            Err("it has over 500,000 values on one line".to_owned())
+        }
         Ok(values) => Ok(Some(values)),
         Err(error) if error.is_eof() => Ok(None),
         Err(_) if str::from_utf8(&text).is_err() => Err("it is not UTF-8".to_owned()),
@@ -100,13 +114,31 @@ struct Strict(Value);
 
 impl<'de> Deserialize<'de> for Strict {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Reader).map(Self)
+        Reader(&Cell::new(0)).deserialize(deserializer).map(Self)
     }
 }
 
-struct Reader;
+/// Reads a value, and counts its items. Once they exceed a payload's limit, it skips the rest,
+/// because the encoder refuses the value anyway.
+#[derive(Clone, Copy)]
+struct Reader<'a>(&'a Cell<u32>);
 
-impl<'de> Visitor<'de> for Reader {
+impl Reader<'_> {
+    fn is_full(self) -> bool {
+        self.0.get() > MAX_PAYLOAD_ITEMS
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Reader<'_> {
+    type Value = Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
+        self.0.update(|items| items + 1);
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Reader<'_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -140,8 +172,12 @@ impl<'de> Visitor<'de> for Reader {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
         let mut array = Vec::new();
-        while let Some(Strict(item)) = items.next_element()? {
+        while let Some(item) = items.next_element_seed(self)? {
             array.push(item);
+            if self.is_full() {
+                IgnoredAny.visit_seq(items)?;
+                break;
+            }
         }
         Ok(Value::Array(array))
     }
@@ -154,8 +190,12 @@ impl<'de> Visitor<'de> for Reader {
                     "the key {key:?} appears twice"
                 )));
             }
-            let Strict(value) = entries.next_value()?;
-            map.insert(key, value);
+            self.0.update(|items| items + 1);
+            map.insert(key, entries.next_value_seed(self)?);
+            if self.is_full() {
+                IgnoredAny.visit_map(entries)?;
+                break;
+            }
         }
         Ok(Value::Object(map))
     }
@@ -197,6 +237,27 @@ mod tests {
                 .unwrap_err()
                 .starts_with("it is not JSON")
         );
+    }
+
+    #[test]
+    fn no_more_of_a_value_is_stored_than_a_payload_holds() {
+        let list = |items: usize| format!("[{}0]", "0,".repeat(items - 1));
+        let stored = read(&format!("{{\"a\":{},\"b\":1}}", list(400_000))).unwrap();
+        assert_eq!(stored["a"].as_array().unwrap().len(), 131_006);
+
+        let line = format!("{} {} 7", list(131_007), list(131_008));
+        let values = read_all(line.as_bytes(), 1).unwrap().unwrap();
+        let lengths = Vec::from_iter(values.into_iter().map(|it| it.map(|it| it.len())));
+        assert_eq!(
+            lengths,
+            [Ok(131_012), Err(PayloadError::TooManyItems), Ok(1)]
+        );
+    }
+
+    #[test]
+    fn a_line_with_too_many_values_is_refused() {
+        let refusal = read_all("{}".repeat(500_001).as_bytes(), 1).unwrap_err();
+        assert_eq!(refusal, "it has over 500,000 values on one line");
     }
 
     #[test]

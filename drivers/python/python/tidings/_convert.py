@@ -10,7 +10,7 @@ import operator
 from collections.abc import Callable
 from typing import Any
 
-from ._native import MAX_ITEMS
+from ._native import MAX_BYTES, MAX_ITEMS
 from ._types import Default
 
 
@@ -59,6 +59,13 @@ def _refuse(instead: str, _value: object = None) -> object:
     raise _NoConversion(f"a payload lacks this type; send {instead}, or convert it with default=")
 
 
+def _buffer(value: Any) -> object:
+    # The encoder has this limit too, but the copy of a mapped file could use up the memory first.
+    if memoryview(value).nbytes > MAX_BYTES:
+        raise Unsendable("it has over 16 MiB; send it in parts")
+    return bytes(value)
+
+
 def _isoformat(value: Any) -> object:
     return value.isoformat()
 
@@ -104,8 +111,8 @@ def _numpy_array(value: Any) -> object:
 
 
 _CONVERSIONS: dict[str, Callable[[Any], object]] = {
-    "builtins.bytearray": bytes,
-    "builtins.memoryview": bytes,
+    "builtins.bytearray": _buffer,
+    "builtins.memoryview": _buffer,
     "datetime.date": _isoformat,
     "datetime.time": _isoformat,
     "decimal.Decimal": _decimal,

@@ -13,6 +13,7 @@ use pyo3::{PyTypeInfo, import_exception};
 use serde::ser::{self, SerializeMap, SerializeSeq};
 use serde::{Serialize, Serializer};
 use tidings::Publish;
+use tidings::wire::MAX_PAYLOAD_BYTES;
 use tidings_common::node as steps;
 use tidings_mio::{Node, NodeError};
 
@@ -48,6 +49,10 @@ pub(crate) fn publication<'py>(
             }
             Some(Cause::Raised(error)) => return Err(error),
             Some(Cause::Refused(why, source)) => (why, source),
+            None if error == tidings::wire::PayloadError::TooLarge => {
+                let text = format!("cannot send payload: {error}; send it in parts");
+                return Err(PayloadError::new_err((text, "payload")));
+            }
             None => (
                 format!("{error}; change it, or send it as str or bytes"),
                 None,
@@ -138,6 +143,10 @@ impl Serialize for Part<'_, '_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let value = self.value;
         if let Some(text) = cast::<PyString>(value) {
+            // Python would first copy all of a text that is not ASCII, to encode it.
+            if text.len().is_ok_and(|len| len > MAX_PAYLOAD_BYTES) {
+                return Err(self.refuse("it has over 16 MiB; send it in parts"));
+            }
             let why = "it has a lone surrogate; send it as bytes";
             to.serialize_str(text.to_str().map_err(|_| self.refuse(why))?)
         } else if let Some(flag) = cast::<PyBool>(value) {

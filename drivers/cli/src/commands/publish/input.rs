@@ -192,10 +192,15 @@ fn read_lines(
             textfile::check_encoding(&start)?;
         }
         let lines = splitter.feed(chunk);
-        send(match &mut json {
-            Some(json) => json.feed(lines, chunk.is_empty()),
-            None => lines.into_iter().map(Record::text).collect(),
-        })?;
+        if let Some(json) = &mut json {
+            json.feed(lines);
+            send(json.batch(chunk.is_empty()))?;
+            while json.has_waiting(chunk.is_empty()) {
+                send(json.batch(chunk.is_empty()))?;
+            }
+        } else {
+            send(lines.into_iter().map(Record::text).collect())?;
+        }
         if chunk.is_empty() {
             return Ok(());
         }

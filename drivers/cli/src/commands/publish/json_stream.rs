@@ -6,6 +6,7 @@
 //! swallow its successors. Lines indented under a broken value are rejected with it.
 
 use std::collections::VecDeque;
+use std::io::{BufRead, Cursor};
 
 use super::lines::{Line, MAX_BYTES};
 use super::record::{Content, Record};
@@ -14,11 +15,23 @@ use crate::values::json;
 /// How often an unindented line may trigger a parse of one unfinished value.
 const EARLY_PARSES: usize = 16;
 
+/// A batch ends once it has this many records, because a broken value may have millions of lines.
+const BATCH_RECORDS: usize = 4096;
+
 #[derive(Debug, Default)]
 pub(super) struct JsonStream {
+    waiting: VecDeque<Waiting>,
     open: OpenValue,
     /// The line number and indentation of the broken value whose remainder is being rejected.
     broken: Option<(u64, usize)>,
+}
+
+/// Input that is still to be parsed.
+#[derive(Debug)]
+enum Waiting {
+    Line(Line),
+    /// The later lines of a broken value, and the number of the next one.
+    Again(Cursor<Vec<u8>>, u64),
 }
 
 /// The lines of a value that is not complete yet.
@@ -35,18 +48,28 @@ struct OpenValue {
 }
 
 impl JsonStream {
-    /// Returns the records that `lines` complete. `at_end` says that no more lines follow.
-    pub(super) fn feed(&mut self, lines: Vec<Line>, at_end: bool) -> Vec<Record> {
-        let (mut lines, mut records) = (VecDeque::from(lines), Vec::new());
-        loop {
+    pub(super) fn feed(&mut self, lines: Vec<Line>) {
+        self.waiting.extend(lines.into_iter().map(Waiting::Line));
+    }
+
+    /// Whether another batch is due before more input.
+    pub(super) fn has_waiting(&self, at_end: bool) -> bool {
+        !self.waiting.is_empty() || at_end && !self.open.text.is_empty()
+    }
+
+    /// Returns the next records that the lines so far complete. `at_end` says that no more lines
+    /// follow.
+    pub(super) fn batch(&mut self, at_end: bool) -> Vec<Record> {
+        let mut records = Vec::new();
+        while records.len() < BATCH_RECORDS {
             let is_open = !self.open.text.is_empty();
-            let result = match lines.pop_front() {
+            let result = match self.next_line() {
                 Some(Line {
                     number,
                     bytes: Some(bytes),
                 }) => self.push(number, bytes, &mut records),
                 Some(overlong) if is_open => {
-                    lines.push_front(overlong);
+                    self.waiting.push_front(Waiting::Line(overlong));
                     Err(TOO_LARGE.to_owned())
                 }
                 Some(overlong) => {
@@ -54,10 +77,25 @@ impl JsonStream {
                     Ok(())
                 }
                 None if at_end && is_open => self.parse(true, &mut records),
-                None => return records,
+                None => break,
             };
             if let Err(why) = result {
-                records.push(self.reject_first_line(why, &mut lines));
+                records.push(self.reject_first_line(why));
+            }
+        }
+        records
+    }
+
+    fn next_line(&mut self) -> Option<Line> {
+        loop {
+            match self.waiting.pop_front()? {
+                Waiting::Line(line) => return Some(line),
+                Waiting::Again(mut text, number) => {
+                    if let bytes @ Some(_) = take_line(&mut text) {
+                        self.waiting.push_front(Waiting::Again(text, number + 1));
+                        return Some(Line { number, bytes });
+                    }
+                }
             }
         }
     }
@@ -116,29 +154,25 @@ impl JsonStream {
         }
     }
 
-    /// Rejects the first line of the open value, and returns its other lines to `queue`.
-    fn reject_first_line(&mut self, why: String, queue: &mut VecDeque<Line>) -> Record {
+    /// Rejects the first line of the open value. Its other lines are parsed again.
+    fn reject_first_line(&mut self, why: String) -> Record {
         let OpenValue {
-            first_line,
-            mut text,
-            ..
+            first_line, text, ..
         } = std::mem::take(&mut self.open);
-        text.pop();
-        let mut lines = text.split(|byte| *byte == b'\n').map(<[u8]>::to_vec);
-        let first = lines.next().unwrap_or_default();
-        let rest: Vec<_> = lines.zip(first_line + 1..).collect();
-        for (bytes, number) in rest.into_iter().rev() {
-            queue.push_front(Line {
-                number,
-                bytes: Some(bytes),
-            });
-        }
+        let mut text = Cursor::new(text);
+        let first = take_line(&mut text).unwrap_or_default();
+        self.waiting
+            .push_front(Waiting::Again(text, first_line + 1));
         self.broken = (json::depth_change(&first) > 0).then(|| (first_line, indentation(&first)));
         invalid(first_line, why, first)
     }
 }
 
 const TOO_LARGE: &str = "the JSON value that starts there is too large";
+
+fn take_line(text: &mut Cursor<Vec<u8>>) -> Option<Vec<u8>> {
+    text.split(b'\n').next()?.ok()
+}
 
 fn indentation(line: &[u8]) -> usize {
     line.len() - line.trim_ascii_start().len()
@@ -156,17 +190,30 @@ fn invalid(line: u64, why: String, bytes: Vec<u8>) -> Record {
 
 #[cfg(test)]
 mod tests {
+    use tidings::wire::from_payload;
+
     use super::super::lines::LineSplitter;
     use super::*;
 
+    fn fed(text: &str) -> JsonStream {
+        let mut stream = JsonStream::default();
+        stream.feed(LineSplitter::default().feed(text.as_bytes()));
+        stream
+    }
+
     /// The values in `text`, with `!N` for a rejected line N.
     fn read(text: &str, at_end: bool) -> String {
-        let lines = LineSplitter::default().feed(text.as_bytes());
-        let records = JsonStream::default().feed(lines, at_end).into_iter();
-        let shown = records.map(|record| match record.content {
-            Content::Json(value) => value.to_string(),
-            _ => format!("!{}", record.line.unwrap()),
-        });
+        let mut stream = fed(text);
+        let shown = stream
+            .batch(at_end)
+            .into_iter()
+            .map(|record| match record.content {
+                Content::Json(payload) => {
+                    let value: serde_json::Value = from_payload(&payload.unwrap()).unwrap();
+                    value.to_string()
+                }
+                _ => format!("!{}", record.line.unwrap()),
+            });
         shown.collect::<Vec<_>>().join(" ")
     }
 
@@ -184,6 +231,18 @@ mod tests {
         assert_eq!(read("{\"a\":\n[1]\n[2]\n", false), "!1 [1] [2]");
         assert_eq!(read("{\"a\":\"cu\n[1]\n", false), "!1 [1]");
         assert_eq!(read("[0,\n[1]\n", true), "!1 [1]");
+    }
+
+    #[test]
+    fn the_lines_of_a_long_broken_value_are_rejected_in_short_batches() {
+        let mut stream = fed(&format!("[\n{}", " 1,\n".repeat(9999)));
+        let mut lines = Vec::new();
+        while stream.has_waiting(true) {
+            let batch = stream.batch(true);
+            assert!(batch.len() <= BATCH_RECORDS);
+            lines.extend(batch.iter().map(|record| record.line.unwrap()));
+        }
+        assert_eq!(lines, Vec::from_iter(1..=10_000));
     }
 
     #[test]

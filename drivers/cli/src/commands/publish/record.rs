@@ -1,10 +1,9 @@
 //! One unit of the input of `tidings pub`, which becomes one publication: a line, a JSON value or
 //! the whole input.
 
-use serde_json::Value;
-
 use super::lines::{Line, MAX_BYTES};
 use crate::terminal::format::count;
+use crate::values::json::Encoded;
 
 /// A line, a JSON value or a whole input.
 #[derive(Debug)]
@@ -17,7 +16,7 @@ pub(super) struct Record {
 #[derive(Debug)]
 pub(super) enum Content {
     Text(String),
-    Json(Value),
+    Json(Encoded),
     Bytes(Vec<u8>),
     /// What `--clear` publishes in place of an input.
     Clearing,
