@@ -154,7 +154,8 @@ impl AdmissionSettings {
                 "no setting says who it admits. restore station.toml, or set admit = [\"{realm}=members\", \"none\"] in its [station]"
             ));
         }
-        let is_open = |key| key != "sealed" && !self.permissions.covers(key, realm);
+        let covered = self.permissions.covered();
+        let is_open = |key| key != "sealed" && !covered.contains(&(key, realm));
         match self.idle_permissions().find(|(key, _)| is_open(key)) {
             Some((key, why)) => Err(format!(
                 "{key}: {why}. the topics of {realm:?} would stay open to all its members"

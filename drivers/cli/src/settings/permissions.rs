@@ -1,6 +1,8 @@
 //! The rules for who may publish and subscribe on which topics of a station. They come from flags
 //! and from `[station]`.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use tidings::{AccessRules, Admission, RealmId, topic};
 
@@ -47,7 +49,8 @@ impl PermissionSettings {
             (&mut self.may_publish, flags.may_publish),
             (&mut self.may_subscribe, flags.may_subscribe),
         ] {
-            file.retain(|(old, _)| flags.iter().all(|(new, _)| realm_of(new) != realm_of(old)));
+            let replaced = BTreeSet::from_iter(flags.iter().map(|(new, _)| realm_of(new)));
+            file.retain(|(old, _)| !replaced.contains(&realm_of(old)));
             file.extend(flags);
         }
         self.sealed.extend(flags.sealed);
@@ -76,10 +79,12 @@ impl PermissionSettings {
         publish.chain(subscribe).chain(sealed)
     }
 
-    /// Whether a realm has a rule under this key.
-    pub(super) fn covers(&self, key: &str, realm: &str) -> bool {
-        let mut filters = self.filters();
-        filters.any(|(other, filter)| other == key && realm::name(None, filter) == realm)
+    /// Each key with the name of each realm that has a rule under it.
+    pub(super) fn covered(&self) -> BTreeSet<(&'static str, &str)> {
+        let filters = self.filters();
+        filters
+            .map(|(key, filter)| (key, realm::name(None, filter)))
+            .collect()
     }
 
     /// The filters that the permissions for `own` give to the member with this name.
@@ -104,7 +109,9 @@ impl PermissionSettings {
         let is_for_all = |(rule, who): &Permission| {
             matches!(who, Admission::Open | Admission::Members) && topic::overlaps(rule, filter)
         };
-        !self.covers("may_publish", realm::name(None, filter))
+        !self
+            .covered()
+            .contains(&("may_publish", realm::name(None, filter)))
             || self.may_publish.iter().any(is_for_all)
     }
 
@@ -116,9 +123,10 @@ impl PermissionSettings {
             .may_subscribe
             .iter()
             .map(|rule| ("may_subscribe", rule));
+        let covered = file.covered();
         publish
             .chain(subscribe)
-            .filter(|(key, (filter, _))| !file.covers(key, realm::name(None, filter)))
+            .filter(|(key, (filter, _))| !covered.contains(&(key, realm::name(None, filter))))
             .map(|(key, (filter, who))| (key, format!("{filter}={}", who_text(who))))
             .collect()
     }
@@ -146,16 +154,17 @@ impl PermissionSettings {
     pub(super) fn mistake(&self, admission: &AccessRules) -> Option<Mistake> {
         let filters: Vec<_> = self.filters().collect();
         // `--admit` takes a realm's name, but here that name is a single topic.
-        let is_bare_realm = |(key, name): &&(_, &String)| {
-            let mut same = filters.iter().filter(|(other, _)| other == key);
-            !same.any(|(_, other)| other.contains('/') && realm_of(other) == realm_of(name))
-        };
+        let longer = filters.iter().filter(|(_, filter)| filter.contains('/'));
+        let with_longer = BTreeSet::from_iter(longer.map(|(key, it)| (*key, realm_of(it))));
+        let is_bare_realm =
+            |(key, name): &&(_, &String)| !with_longer.contains(&(*key, realm_of(name)));
         let mut names = filters.iter().filter(|(_, name)| !name.contains('/'));
         if let Some(&(key, name)) = names.find(is_bare_realm) {
             let why = format!("{name:?} is only one topic. write {name}/** for its realm");
             return Some((key, why));
         }
         let check = |count: usize| self.add(admission.clone(), count).check();
+        check(filters.len()).err()?;
         let counts: Vec<usize> = (1..=filters.len()).collect();
         let first = counts.partition_point(|count| check(*count).is_ok());
         let (&(key, filter), error) = filters.get(first).zip(check(first + 1).err())?;
