@@ -85,6 +85,13 @@
 //! to one word. It may write a third time just before an erase. That rules out flash with error
 //! correction or encryption. Words may have up to 32 bytes.
 //!
+//! The driver must implement the async [`MultiwriteNorFlash`]. That of `embassy-stm32` does not, so
+//! it does not suit the store on any STM32. A blocking driver needs an adapter, such as
+//! `BlockingAsync` of `embassy-embedded-hal`.
+//!
+//! Dropping one of the store's futures also drops the driver's write or erase, and not every driver
+//! allows that. The one of `nrf-softdevice` panics. With such a driver, await each call to its end.
+//!
 //! The layout is that of the crate `sequential-storage`, version 8. The example `logger` of release
 //! 0.1.8 had a store with the same layout, and each of the two opens what the other has written.
 
@@ -214,7 +221,8 @@ impl<F: MultiwriteNorFlash> Store<F> {
 
     /// Carries out a request of the outbox, and answers it. Any other work is ignored.
     ///
-    /// You may drop the future at any time, as a `select` does. The request then counts as failed.
+    /// If you drop the future, as a `select` does, the request counts as failed, and the store
+    /// stays whole. Do that only if [your chip's driver](self#the-chip) allows it.
     ///
     /// # Errors
     /// An error is only for the log, because the outbox repeats a failed request.

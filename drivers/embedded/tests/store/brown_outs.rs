@@ -19,29 +19,36 @@ fn seeds(default: Range<u64>) -> Range<u64> {
     first.parse().unwrap()..end.parse().unwrap()
 }
 
-/// The map has 8 KiB, so either two long pages or four short ones.
-fn blank<const WORD: usize, const PAGE: usize>(seed: u64) -> Device<WORD, PAGE> {
-    Device::blank(8192 / PAGE, 768, seed)
+/// The map has 8 KiB, so either two long pages or four short ones. The longest words need a third.
+fn blank<const WORD: usize, const PAGE: usize, const READ: usize>(
+    seed: u64,
+) -> Device<WORD, PAGE, READ> {
+    Device::blank(8192 / PAGE + WORD / 32, 768, seed)
 }
 
-/// Runs a function with the seed's size of a word and of a page. Six seeds in a row cover them all.
+/// Runs a function with the seed's sizes of a word, a page and a read. Ten seeds in a row cover
+/// them all.
 macro_rules! on_chip_of {
     ($seed:ident, $run:ident) => {
         [
-            $run::<1, 2048>,
-            $run::<4, 2048>,
-            $run::<8, 2048>,
-            $run::<1, 4096>,
-            $run::<4, 4096>,
-            $run::<8, 4096>,
-        ][$seed as usize % 6]($seed)
+            $run::<1, 2048, 1>,
+            $run::<4, 2048, 1>,
+            $run::<8, 2048, 1>,
+            $run::<1, 4096, 1>,
+            $run::<4, 4096, 1>,
+            $run::<8, 4096, 1>,
+            $run::<16, 2048, 1>,
+            $run::<32, 4096, 4>,
+            $run::<4, 4096, 4>,
+            $run::<1, 4096, 4>,
+        ][$seed as usize % 10]($seed)
     };
 }
 
 #[test]
 fn stored_readings_arrive_once_from_a_chip_that_loses_power_and_wears() {
     let mut totals = [0; 7];
-    for seed in seeds(0..6) {
+    for seed in seeds(0..10) {
         println!("seed {seed}");
         let counts = on_chip_of!(seed, send);
         totals = std::array::from_fn(|at| totals[at] + counts[at]);
@@ -54,8 +61,8 @@ fn stored_readings_arrive_once_from_a_chip_that_loses_power_and_wears() {
     assert!(totals.iter().all(|count| *count > 0));
 }
 
-fn send<const WORD: usize, const PAGE: usize>(seed: u64) -> [usize; 7] {
-    let mut device = blank::<WORD, PAGE>(seed);
+fn send<const WORD: usize, const PAGE: usize, const READ: usize>(seed: u64) -> [usize; 7] {
+    let mut device = blank::<WORD, PAGE, READ>(seed);
     device.faults.one_in = 30;
     device.cells().wears_one_in = 4;
     let mut site = device.site();
@@ -80,15 +87,15 @@ fn send<const WORD: usize, const PAGE: usize>(seed: u64) -> [usize; 7] {
 
 #[test]
 fn the_epoch_and_each_slot_keep_their_last_stored_value_or_a_later_one() {
-    for seed in seeds(0..6) {
+    for seed in seeds(0..10) {
         println!("seed {seed}");
         on_chip_of!(seed, put_values);
     }
 }
 
 /// The model has, for the epoch and each slot, the values that it may have.
-fn put_values<const WORD: usize, const PAGE: usize>(seed: u64) {
-    let mut device = blank::<WORD, PAGE>(seed);
+fn put_values<const WORD: usize, const PAGE: usize, const READ: usize>(seed: u64) {
+    let mut device = blank::<WORD, PAGE, READ>(seed);
     device.cells().wears_one_in = 20;
     device.faults.one_in = 15;
     let mut rng = Faults::new(!seed).rng;

@@ -168,9 +168,11 @@ pub(crate) fn random_bits(rng: &mut Rng, thousandths: u64) -> u8 {
 }
 
 /// The driver of a chip, which shares its cells with the test.
-pub(crate) struct Chip<const WORD: usize, const PAGE: usize>(pub(crate) Rc<RefCell<Cells>>);
+pub(crate) struct Chip<const WORD: usize, const PAGE: usize, const READ: usize = 1>(
+    pub(crate) Rc<RefCell<Cells>>,
+);
 
-impl<const WORD: usize, const PAGE: usize> Chip<WORD, PAGE> {
+impl<const WORD: usize, const PAGE: usize, const READ: usize> Chip<WORD, PAGE, READ> {
     async fn finish(&self, has_succeeded: bool) -> Result<(), NorFlashErrorKind> {
         if self.0.borrow().is_slow {
             yield_now().await;
@@ -179,14 +181,17 @@ impl<const WORD: usize, const PAGE: usize> Chip<WORD, PAGE> {
     }
 }
 
-impl<const WORD: usize, const PAGE: usize> ErrorType for Chip<WORD, PAGE> {
+impl<const WORD: usize, const PAGE: usize, const READ: usize> ErrorType for Chip<WORD, PAGE, READ> {
     type Error = NorFlashErrorKind;
 }
 
-impl<const WORD: usize, const PAGE: usize> ReadNorFlash for Chip<WORD, PAGE> {
-    const READ_SIZE: usize = 1;
+impl<const WORD: usize, const PAGE: usize, const READ: usize> ReadNorFlash
+    for Chip<WORD, PAGE, READ>
+{
+    const READ_SIZE: usize = READ;
 
     async fn read(&mut self, at: u32, bytes: &mut [u8]) -> Result<(), Self::Error> {
+        assert!((at as usize).is_multiple_of(READ) && bytes.len().is_multiple_of(READ));
         let Cells {
             bytes: cells,
             faults,
@@ -206,7 +211,7 @@ impl<const WORD: usize, const PAGE: usize> ReadNorFlash for Chip<WORD, PAGE> {
     }
 }
 
-impl<const WORD: usize, const PAGE: usize> NorFlash for Chip<WORD, PAGE> {
+impl<const WORD: usize, const PAGE: usize, const READ: usize> NorFlash for Chip<WORD, PAGE, READ> {
     const WRITE_SIZE: usize = WORD;
     const ERASE_SIZE: usize = PAGE;
 
@@ -223,4 +228,7 @@ impl<const WORD: usize, const PAGE: usize> NorFlash for Chip<WORD, PAGE> {
     }
 }
 
-impl<const WORD: usize, const PAGE: usize> MultiwriteNorFlash for Chip<WORD, PAGE> {}
+impl<const WORD: usize, const PAGE: usize, const READ: usize> MultiwriteNorFlash
+    for Chip<WORD, PAGE, READ>
+{
+}

@@ -21,19 +21,19 @@ pub(crate) const QUEUE_PAGES: usize = 3;
 
 pub(crate) type Error = store::Error<NorFlashErrorKind>;
 
-pub(crate) struct Device<const WORD: usize = 4, const PAGE: usize = 4096> {
+pub(crate) struct Device<const WORD: usize = 4, const PAGE: usize = 4096, const READ: usize = 1> {
     cells: Rc<RefCell<Cells>>,
     /// The cells borrow them while the store runs.
     pub(crate) faults: Faults,
     pub(crate) max_len: usize,
     /// The store of the present run.
-    pub(crate) store: Option<Store<Chip<WORD, PAGE>>>,
+    pub(crate) store: Option<Store<Chip<WORD, PAGE, READ>>>,
     /// What the store has returned, apart from the chip's own errors.
     pub(crate) errors: Vec<Error>,
     pub(crate) now: Now,
 }
 
-impl<const WORD: usize, const PAGE: usize> Device<WORD, PAGE> {
+impl<const WORD: usize, const PAGE: usize, const READ: usize> Device<WORD, PAGE, READ> {
     pub(crate) fn blank(map_pages: usize, max_len: usize, seed: u64) -> Self {
         let image = vec![0xff; (QUEUE_PAGES + map_pages) * PAGE];
         Self::with_image(image, max_len, seed)
@@ -71,7 +71,7 @@ impl<const WORD: usize, const PAGE: usize> Device<WORD, PAGE> {
         self.cells.borrow_mut()
     }
 
-    pub(crate) fn chip(&self) -> Chip<WORD, PAGE> {
+    pub(crate) fn chip(&self) -> Chip<WORD, PAGE, READ> {
         Chip(self.cells.clone())
     }
 
@@ -86,7 +86,7 @@ impl<const WORD: usize, const PAGE: usize> Device<WORD, PAGE> {
     /// Calls the store, and notes any error.
     pub(crate) fn call<T>(
         &mut self,
-        call: impl AsyncFnOnce(&mut Store<Chip<WORD, PAGE>>, Now) -> Result<T, Error>,
+        call: impl AsyncFnOnce(&mut Store<Chip<WORD, PAGE, READ>>, Now) -> Result<T, Error>,
     ) -> Option<T> {
         self.cells().now = self.now.mono;
         let result = self.with_faults(|it| block_on(call(it.store.as_mut().unwrap(), it.now)));
@@ -114,7 +114,7 @@ impl<const WORD: usize, const PAGE: usize> Device<WORD, PAGE> {
     }
 }
 
-impl<const WORD: usize, const PAGE: usize> Flash for Device<WORD, PAGE> {
+impl<const WORD: usize, const PAGE: usize, const READ: usize> Flash for Device<WORD, PAGE, READ> {
     fn faults(&mut self) -> &mut Faults {
         &mut self.faults
     }
