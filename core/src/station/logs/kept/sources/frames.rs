@@ -102,7 +102,11 @@ impl Sources {
             // What the peer had removed before it was added here is no hole.
             (Frame::Skipped(skipped), None, PeerOrigin::Log(_, floor))
                 if *floor == WallMs::new(0) && now.wall.saturating_sub(skipped.to) < *horizon => {}
-            (Frame::Skipped(_), None, _) => self.holes.add(id, Some(since)),
+            // After a restore, the peer's progress passes the start of what it has lost.
+            (Frame::Skipped(skipped), None, _) => {
+                let from = sent_after.saturating_sub(skipped.from);
+                self.holes.add(id, Some(since.min(from)));
+            }
             (Frame::Replayed(_), None, _) => {
                 peer.rounds.handle_replayed();
                 self.has_news = true;
