@@ -59,8 +59,12 @@ fn open_one(
     let refuses = keep.refuses_when_full();
     retention.refuses_when_full = refuses.unwrap_or(retention.refuses_when_full);
     let extent = contents.extent;
+    let policy = match retention.refuses_when_full {
+        true => ", and begins to refuse publications at 7/8 of that size",
+        false => "",
+    };
     log(format_args!(
-        "keeping realm {name:?} {}, up to {}. its log has {} entries",
+        "keeping realm {name:?} {}, up to {}. its log has {} entries{policy}",
         how_long(retention.age),
         ByteSize(retention.bytes),
         count(extent.last.saturating_sub(extent.removed)),
@@ -85,7 +89,7 @@ fn open_one(
     Ok((store, retention))
 }
 
-/// Says what the realm does when it is full. `is_set` tells whether the settings have chosen that.
+/// Warns of a policy that the operator may not expect. `is_set` tells whether the settings chose it.
 fn log_policy(name: &str, retention: Retention, contents: &Contents, is_set: bool) {
     let refuses = retention.refuses_when_full;
     if !is_set && !contents.states_policy() && contents.extent.last > 0 {
@@ -102,13 +106,10 @@ fn log_policy(name: &str, retention: Retention, contents: &Contents, is_set: boo
             "warning: realm {name:?} is kept forever, but removes its oldest entries at that size. to refuse new ones instead, add --keep-full refuse"
         ));
     }
-    if refuses {
-        log(match retention.is_full_at(contents.extent.bytes) {
-            false => format!("at 7/8 of that size, realm {name:?} begins to refuse publications"),
-            true => format!(
-                "warning: realm {name:?} is full, and refuses publications. raise --keep-bytes"
-            ),
-        });
+    if refuses && retention.is_full_at(contents.extent.bytes) {
+        log(format_args!(
+            "warning: realm {name:?} is full, and refuses publications. raise --keep-bytes"
+        ));
     }
 }
 
