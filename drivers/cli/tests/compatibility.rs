@@ -537,7 +537,9 @@ fn a_prepared_folder_keeps_its_untrusted_station_and_the_flags_of_its_last_start
     let mut renew = tidings(&["invite", &files.path(""), "--renew", "relay"]);
     let renewed = renew.current_dir(&files.0).output().unwrap();
     assert!(renewed.status.success(), "{}", stderr(&renewed));
-    assert_eq!(read("relay/station.toml"), given);
+    // A relay's file now states its policy for a full log.
+    let expected = given.replace("\nkey =", "\nkeep_full = \"refuse\"\nkey =");
+    assert_eq!(read("relay/station.toml"), expected);
 }
 
 /// Starts NATS with the files of a log stream.

@@ -72,7 +72,9 @@ fn frames<'a>(parts: &'a Parts, lend: &'a [InterestEntry<'a>]) -> Vec<(Phase, Fr
             OutcomeCode::Refused,
         ],
     );
-    let reason = (outcome == OutcomeCode::Refused).then(|| pick(parts, PublishRefusal::ALL));
+    let refusals = PublishRefusal::ALL.iter().copied();
+    let refusals = Vec::from_iter(refusals.filter(|it| *it != PublishRefusal::NoWorker));
+    let reason = (outcome == OutcomeCode::Refused).then(|| pick(parts, &refusals));
     let skip = pick(parts, SkipReason::ALL);
     let travels = |reason: &&CloseReason| !matches!(reason, CloseReason::Io | CloseReason::Refused);
     let close: Vec<_> = CloseReason::ALL.iter().filter(travels).copied().collect();

@@ -8,7 +8,7 @@ use tidings::internal::checker::{Checker, Entry, Fact, Fault, Journal, Run, Seen
 use tidings::testbed::{Host, Testbed};
 use tidings::wire::{DEFAULT_MAX_FRAME, Position, Positions, StationPosition};
 use tidings::{
-    ClientLimits, Duration, Instant, Mode, NodeId, Notice, Now, RealmId, RunId, SequenceId,
+    ClientLimits, Duration, Instant, Mode, NodeId, Notice, Now, OnFull, RealmId, RunId, SequenceId,
     Sources, StationLimits, Subscribe, SubscriptionId, WallMs,
 };
 
@@ -29,6 +29,10 @@ fn realm() -> RealmId {
 
 fn subscription() -> Subscribe {
     Subscribe::new(realm(), "demo/**", Sources::Open).committing()
+}
+
+fn lagging() -> Subscribe {
+    subscription().on_full(OnFull::Lag)
 }
 
 /// A bed with one committing reader, which has caught up.
@@ -362,8 +366,9 @@ fn a_lag_needs_a_queue_that_is_nearly_full_and_does_not_pause() {
         record.get(&[&second]);
         record.rules()
     };
-    assert_eq!(rules(subscription().queue_capacity(1)), PASSES);
-    assert_eq!(rules(subscription()), [8]);
+    assert_eq!(rules(lagging().queue_capacity(1)), PASSES);
+    assert_eq!(rules(lagging()), [8]);
+    assert_eq!(rules(subscription().queue_capacity(1)), [8]);
     assert_eq!(rules(subscription().queue_capacity(1).reading()), [8]);
 }
 
@@ -464,7 +469,7 @@ fn a_count_covers_no_hole_in_another_sequence() {
     ];
     for report in reports {
         let rules = |reported: usize| {
-            let mut record = Record::new(1, true, subscription().queue_capacity(1));
+            let mut record = Record::new(1, true, lagging().queue_capacity(1));
             record.limit(|it| it.dedup_entries = 1);
             let ([first, lost, third], [other]) = (record.publish(PUMP), record.publish(VALVE));
             record.get(&[&first]);

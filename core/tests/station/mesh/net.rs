@@ -193,7 +193,7 @@ impl MeshNet {
     /// Like [`reader`](Self::reader), for a worker.
     pub(crate) fn worker(&mut self, stations: &[usize]) -> Reader {
         let host = self.node(stations);
-        let request = Subscribe::new(realm(), TOPIC, Sources::Open);
+        let request = lagging(realm(), TOPIC, Sources::Open);
         let worker = self.request(host, request.worker());
         self.run(1000);
         worker

@@ -2,9 +2,9 @@
 
 use tidings::code::PublishRefusal;
 use tidings::wire::Via;
-use tidings::{DeadLetterReason, Item, Outcome, StationRef};
+use tidings::{DeadLetterReason, Item, Outcome, Sources, StationRef};
 
-use crate::common::{Far, NOTHING, TOPIC, at, move_to, signer, station};
+use crate::common::{Far, NOTHING, TOPIC, at, lagging, move_to, realm, signer, station};
 use crate::mesh::net::{MeshNet, id, member};
 
 #[test]
@@ -173,7 +173,7 @@ fn back_pressure_crosses_the_hop() {
 fn a_stalled_subscriber_delays_the_feed_only_briefly() {
     for one in [false, true] {
         let mut mesh = MeshNet::limited(2, |l| l.ring_items = 256);
-        let (stalled, publisher) = (mesh.reader(&[1]), mesh.node(&[0]));
+        let (stalled, publisher) = (mesh.worker(&[1]), mesh.node(&[0]));
         let host = mesh.node(&[1]);
         let other = mesh.subscribe(host, "other");
         mesh.run(100);
@@ -194,7 +194,7 @@ fn a_new_worker_gets_no_gap_while_one_peer_is_slower() {
     let mut mesh = MeshNet::new(3);
     let (host, publisher) = (mesh.node(&[1]), mesh.node(&[0]));
     mesh.stalled.insert((2, 1));
-    let worker = mesh.subscribe(host, TOPIC);
+    let worker = mesh.request(host, lagging(realm(), TOPIC, Sources::Open).worker());
     mesh.run(100);
     mesh.send(publisher, 1, TOPIC, true);
     mesh.heal();

@@ -5,14 +5,15 @@ use std::time::Duration;
 use async_nats::jetstream::stream::DiscardPolicy;
 use tidings::code::PublishRefusal;
 use tidings::{Outcome, Publish, Start};
+use tidings_common::files::load_key;
 use tidings_tokio::Node;
 
 use crate::backbone::nats::{Nats, log_stream};
 use crate::backbone::nodes::{
-    connect, fact, publish, read_three, read_until, realm, request, subscribe,
+    connect, connect_as, fact, publish, read_three, read_until, realm, request, subscribe,
 };
 use crate::backbone::watched::Watched;
-use crate::common::{TIMEOUT, avoid_midnight, folder, run, stdout};
+use crate::common::{avoid_midnight, folder, run, stdout};
 
 const NOT_STORED: Outcome = Outcome::Refused(PublishRefusal::NotStored);
 const FOREVER: [&str; 2] = ["--keep=demo=forever", "--keep-bytes=1MiB"];
@@ -121,10 +122,7 @@ async fn a_publisher_has_one_quota_at_all_stations() {
     let id = run(&["keygen", key.to_str().unwrap()]);
     let mut nodes = Vec::new();
     for station in &stations {
-        let builder = Node::builder(tidings_common::files::load_key(&key).unwrap());
-        let node = builder.station(&station.address).unwrap().start().unwrap();
-        node.connected(1, TIMEOUT).await.unwrap();
-        nodes.push(node);
+        nodes.push(connect_as(station, load_key(&key).unwrap()).await);
     }
     for _ in 0..3 {
         assert!(is_routed(&nodes[0]).await);
@@ -150,9 +148,7 @@ async fn a_quota_outlasts_a_kill_of_the_station() {
         // The last values wait until the station has read the stream.
         let mut reader = subscribe(&station, request("demo/a").history(Start::Last)).await;
         read_until(&mut reader, "caught_up").await;
-        let builder = Node::builder(tidings_common::files::load_key(&key).unwrap());
-        let node = builder.station(&station.address).unwrap().start().unwrap();
-        node.connected(1, TIMEOUT).await.unwrap();
+        let node = connect_as(&station, load_key(&key).unwrap()).await;
         assert_eq!([is_routed(&node).await, is_routed(&node).await], expected);
         station.process.signal("-KILL");
     }

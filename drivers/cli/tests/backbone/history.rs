@@ -105,12 +105,12 @@ async fn a_service_takes_the_last_value_back_from_a_later_run_of_its_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keep_opens_a_stream_of_layout_1_and_changes_only_its_age() {
+async fn keep_opens_a_stream_of_layout_1_and_changes_only_its_age_and_policy() {
     open_documented_stream("tidings layout 1", &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keep_opens_a_stream_of_layout_2_and_changes_only_its_age() {
+async fn keep_opens_a_stream_of_layout_2_and_changes_only_its_age_and_policy() {
     let date = [&b"UPLOADED"[..], &wall().to_be_bytes()].concat();
     open_documented_stream("tidings layout 2, upload 1f-3", &date).await;
 }
@@ -164,6 +164,8 @@ async fn open_documented_stream(description: &str, prefix: &[u8]) {
     }
     let expected = Config {
         max_age: Duration::from_hours(7 * 24),
+        discard: async_nats::jetstream::stream::DiscardPolicy::New,
+        max_messages: 1_000_000_000_000,
         ..stream.cached_info().config.clone()
     };
     assert_eq!(nats.config(&log_stream()).await, expected);

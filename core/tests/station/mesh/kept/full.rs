@@ -115,13 +115,16 @@ fn the_last_eighth_of_a_log_is_for_the_publishers_that_have_stored_little_today(
     let (heavy, light) = (mesh.node(&[0]), mesh.node(&[0]));
     assert_eq!(use_quota(&mut mesh, heavy), 7);
     // The small publications of a light publisher reach 1/64 of the size long before they fill it.
+    let size = |mesh: &MeshNet| mesh.stations[0].status().kept[0].extent.bytes;
+    let before = size(&mesh);
     mesh.publish(light, 200);
     mesh.publish(heavy, 1);
     mesh.run(5000);
     let outcomes = std::mem::take(&mut mesh.outcomes);
-    let stored = outcomes.iter().filter(|it| **it == ROUTED).count();
-    assert!((40..150).contains(&stored), "{stored}");
-    assert_eq!(outcomes[stored..], vec![NOT_STORED; 201 - stored]);
+    let count = |outcome| outcomes.iter().filter(|it| **it == outcome).count();
+    let added = size(&mesh) - before;
+    assert!((16 << 10..20 << 10).contains(&added), "{added}");
+    assert_eq!(count(ROUTED) + count(NOT_STORED), 201);
 
     mesh.set_wall_ahead(DAY as i64);
     mesh.run(10_000);
