@@ -93,9 +93,8 @@ impl Upstream {
             .and_then(|mesh| mesh.replace(accepted.mesh));
         // An earlier run's mesh may return at any station that has not accepted yet.
         let awaits_others = meshes.contains(&None);
-        let cause = request
-            .history
-            .and(continuity.resume_cause(from.peer, frame));
+        let cause = continuity.resume_cause(from.peer, frame);
+        let cause = cause.filter(|_| request.history.is_some());
         let event = match predecessor {
             Some(predecessor) => continuity.handle_accepted_after(now, accepted, *predecessor),
             None if replays_since.is_some() && accepted.resume == Resume::None => {
