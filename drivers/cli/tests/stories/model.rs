@@ -16,16 +16,14 @@ use super::draw::TOPICS;
 pub(super) const NATS: usize = usize::MAX;
 
 /// A page of the manual, and its words.
-pub(super) type Excuse = (&'static str, &'static str);
+type Excuse = (&'static str, &'static str);
 
-pub(super) const CLEAN_REPLAY: Excuse = ("history.md", "A new replay gets [no notice]");
-pub(super) const OWN_PART: Excuse = ("mesh.md", "it does not get its own part back");
 const LOST_REVOCATIONS: Excuse = ("history.md", "Revocations since the backup are lost.");
 const LOST_INVITATIONS: Excuse = ("up.md", "Invite later members again with `--id`");
 
 #[test]
 fn each_excuse_stands_in_the_manual() {
-    for (page, words) in [CLEAN_REPLAY, OWN_PART, LOST_REVOCATIONS, LOST_INVITATIONS] {
+    for (page, words) in [LOST_REVOCATIONS, LOST_INVITATIONS] {
         let file = format!("{}/../../docs/{page}", env!("CARGO_MANIFEST_DIR"));
         let text = fs::read_to_string(file).unwrap().replace('\n', " ");
         let text = Vec::from_iter(text.split_whitespace()).join(" ");
@@ -39,7 +37,6 @@ enum Fate {
     Safe,
     /// If it is missing, a notice must say so.
     AtRisk,
-    Excused(Excuse),
     /// The log's age has removed it by this time. That is no loss to a reader that begins later
     /// with the log's start.
     Expired(u64),
@@ -206,29 +203,23 @@ impl Model {
         contents
     }
 
-    /// Takes the only log back to a backup. Without an `excuse`, every reader must learn what it
-    /// may lack. With one, only a reader that has read beyond the backup must.
-    pub(super) fn restore_log(&mut self, backup: &Contents, excuse: Option<Excuse>) {
+    /// Takes the only log back to a backup. Every reader must learn what it may lack.
+    pub(super) fn restore_log(&mut self, backup: &Contents) {
         let is_beyond = self.newest_read.take() >= Some(backup.horizon);
         self.unreported = is_beyond.then_some(backup.horizon..self.readings.len());
-        self.put_at_risk(backup, excuse, |_| true);
+        self.put_at_risk(backup, |_| true);
     }
 
     /// Takes one station of a mesh back to a backup. It copies the parts of its peers again.
     pub(super) fn restore_own_part(&mut self, host: usize, backup: &Contents) {
         let may_be_own = |station: Option<usize>| station.is_none_or(|it| it == host);
-        self.put_at_risk(backup, Some(OWN_PART), may_be_own);
+        self.put_at_risk(backup, may_be_own);
     }
 
-    fn put_at_risk(
-        &mut self,
-        backup: &Contents,
-        excuse: Option<Excuse>,
-        is_affected: impl Fn(Option<usize>) -> bool,
-    ) {
+    fn put_at_risk(&mut self, backup: &Contents, is_affected: impl Fn(Option<usize>) -> bool) {
         let worsen = |fate: &mut Fate| {
             if *fate == Fate::Safe {
-                *fate = excuse.map_or(Fate::AtRisk, Fate::Excused);
+                *fate = Fate::AtRisk;
             }
         };
         for (index, reading) in self.readings.iter_mut().enumerate() {
@@ -288,7 +279,7 @@ impl Model {
             let is_wanted = reader.since <= Some(reading.stored_at);
             missing.extend((copies == 0 && is_wanted).then_some(reading.stored_at));
             let failure = match (copies, reading.fate) {
-                (1, _) | (0, Fate::Excused(_)) => continue,
+                (1, _) => continue,
                 (0, _) if !is_wanted => continue,
                 (0, Fate::Safe) => "although no accident has touched it",
                 (0, Fate::Expired(at)) if reader.since.is_none() && at <= reader.began_at => {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::World;
 use crate::stories::draw::{Aftermath, Layout, Mishap};
-use crate::stories::model::{CLEAN_REPLAY, Contents, NATS};
+use crate::stories::model::{Contents, NATS};
 use crate::stories::shell::eventually;
 use crate::stories::{Outcome, checks};
 
@@ -59,7 +59,7 @@ impl World<'_> {
         self.replace_folder(backup)?;
         match (self.hosts.layout, host) {
             (Layout::OneHost, _) | (Layout::Relay, 1) => {
-                self.model.restore_log(&backup.contents, Some(CLEAN_REPLAY));
+                self.model.restore_log(&backup.contents);
             }
             (Layout::Mesh, _) => self.model.restore_own_part(host, &backup.contents),
             (Layout::Relay | Layout::JetStream, _) => {}
@@ -100,7 +100,7 @@ impl World<'_> {
         self.hosts.stop_nats();
         self.shell.must("rm -r nats")?;
         self.hosts.start_nats()?;
-        self.model.restore_log(&backup.contents, None);
+        self.model.restore_log(&backup.contents);
         self.model.restore_records(NATS, &backup.contents);
         if matches!(aftermath, Aftermath::Running | Aftermath::StartedEarly) {
             self.hosts.start_all()?;
