@@ -86,11 +86,6 @@ impl LogReader {
         pieces
     }
 
-    /// Declares that nothing was published after the log's end, even if the log is a backup.
-    pub fn ignore_mark_of_copy(&mut self) {
-        self.notes.copied = None;
-    }
-
     /// The piece after those of the last page.
     pub fn last_piece(&self, now: WallMs) -> Option<Piece> {
         if self.notes.was_unkept || self.notes.copied.is_some() {

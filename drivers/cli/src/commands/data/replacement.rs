@@ -17,7 +17,7 @@ use tidings_nats::internal::{
 };
 
 use super::saves::Saves;
-use super::sending::{self, Fallible, Sequel, now};
+use super::sending::{self, Fallible, now};
 use crate::startup::backbone::past::upload_name;
 
 /// The settings that the operator has requested for the new stream.
@@ -185,12 +185,7 @@ impl Replacement {
     /// Returns the number of publications.
     pub(super) async fn send(&mut self, upload: &mut Upload) -> Fallible<u64> {
         let mut saves = self.saves.open()?;
-        let sequel = match (self.is_restore, self.was_unused()) {
-            (true, _) => Sequel::Lost,
-            (false, true) => Sequel::Nothing,
-            (false, false) => Sequel::Unknown,
-        };
-        sending::send(&mut self.store, &mut saves, sequel, upload).await
+        sending::send(&mut self.store, &mut saves, self.is_restore, upload).await
     }
 
     /// Opens the new stream to the stations. All realms need the same `batch_signatures`.

@@ -25,17 +25,6 @@ pub(super) const INTERRUPTED: &str = "it was interrupted. run it again";
 
 pub(super) type Fallible<T> = Result<T, Box<dyn Error>>;
 
-/// What was published between the end of a log and its upload.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Sequel {
-    /// The realm has run on a stream that is lost.
-    Lost,
-    /// Only the log can tell, by the mark of a backup.
-    Unknown,
-    /// The stream that followed the log has never had a publication.
-    Nothing,
-}
-
 /// Counts a log towards the `size` of its stream.
 pub(super) fn measure(store: &mut LogStore, size: &mut Size) -> Fallible<()> {
     let mut pages = Pages::new(store, "checking")?;
@@ -45,13 +34,13 @@ pub(super) fn measure(store: &mut LogStore, size: &mut Size) -> Fallible<()> {
     Ok(())
 }
 
-/// Returns the number of publications. If the `sequel` is lost, or with saves, readers get a gap
-/// after the log, because the lost stream may have had more. For the same reason, they get one
-/// after each save of an earlier run.
+/// Returns the number of publications. With `is_restore`, or with saves, readers get a gap after
+/// the log, because the lost stream may have had more. For the same reason, they get one after each
+/// save of an earlier run.
 pub(super) async fn send(
     store: &mut LogStore,
     saves: &mut [Save],
-    sequel: Sequel,
+    is_restore: bool,
     upload: &mut Upload,
 ) -> Fallible<u64> {
     // A publisher may have sent again what the log has, and two saves may overlap.
@@ -78,10 +67,7 @@ pub(super) async fn send(
     if pages.is_damaged {
         log("warning: the log is damaged, so readers get gaps. data check lists them");
     }
-    if sequel == Sequel::Nothing {
-        pages.reader.ignore_mark_of_copy();
-    }
-    let end = match sequel == Sequel::Lost || !saves.is_empty() {
+    let end = match is_restore || !saves.is_empty() {
         true => Some(hole_before(0)),
         false => pages.reader.last_piece(now()),
     };

@@ -156,16 +156,17 @@ fn an_uploaded_backup_gives_a_gap_but_a_stopped_folder_does_not() {
 
 #[test]
 #[ignore = "slow"]
-fn a_backup_gives_no_gap_if_the_stream_shows_that_nothing_has_followed_it() {
+fn a_backup_gives_its_gap_even_if_it_has_started_on_a_backbone_before_its_upload() {
     let Some(nats) = Nats::start("") else { return };
     let (site, service) = realm(&["alice"]);
     publish(&site, "alice", "-m old").exits(0);
-    service.stops("-TERM", 0);
-    up(&site, &format!("team --backbone {}", nats.url())).stops("-TERM", 0);
     site.start("data backup team copy").exits(0);
+    publish(&site, "alice", "-m lost").exits(0);
+    service.stops("-TERM", 0);
+    up(&site, &format!("copy --backbone {}", nats.url())).stops("-TERM", 0);
     upload(&site, &nats, "copy");
     let _host = up(&site, "copy");
-    assert_eq!(replay(&site, "--since start").exits(0).out(), "old\n");
+    assert_eq!(replay(&site, "--since start").exits(1).out(), "old\n");
 }
 
 #[test]
