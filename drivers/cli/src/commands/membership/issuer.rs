@@ -95,9 +95,8 @@ impl Issuer {
     /// Gives each present member a term, with its name if the key is in a folder of `up`.
     fn begin_terms(&self) -> Result<(), Failure> {
         let folder = Folder::new(self.key_file.with_file_name(""));
-        let is_up = folder.operator_file().exists();
-        let names = is_up.then(|| folder.filed_names()).unwrap_or_default();
-        let name = |node| names.get(&node).cloned();
+        let names = (folder.operator_file().exists()).then(|| folder.filed_names());
+        let name = |node| names.as_ref()?.get(&node).cloned();
         let terms = self.rules().first_terms(now(), name)?;
         self.terms.assume(&terms);
         self.terms.create(&terms)?;

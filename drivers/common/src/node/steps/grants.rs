@@ -20,9 +20,10 @@ use tidings::grant::Grant;
 use tidings::{Group, GroupId, NodeId, Refusal, Token, WallMs};
 
 use super::{Context, Driver, Log, Subject, lock};
+use crate::clock::wall;
 use crate::files::{FileError, GrantSource, NodeConfig};
 use crate::formats::{signedfile, times};
-use crate::{ClientRef, Clock, NodeError, StartError};
+use crate::{ClientRef, NodeError, StartError};
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -243,8 +244,4 @@ fn join(client: &ClientRef, group: &Group, grants: &[Vec<u8>]) -> Result<GroupId
     let group = group.clone().token(Token::new(grants.concat()));
     let joined = client.with(|client, now| client.join_group(now, group));
     joined.map_err(|refused| refused.reason)
-}
-
-fn wall() -> WallMs {
-    Clock::start().now().wall
 }

@@ -10,7 +10,6 @@ use {
     super::{FILE_NAME, RecordStoreError, open},
     std::panic::catch_unwind,
     std::path::Path,
-    std::time::{SystemTime, UNIX_EPOCH},
     tidings::WallMs,
 };
 
@@ -36,8 +35,7 @@ pub fn backup_date(folder: &Path) -> Option<WallMs> {
 #[cfg(feature = "data")]
 pub fn mark_records(folder: &Path) -> Result<(), String> {
     let path = folder.join(FILE_NAME);
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let now = u64::try_from(now.unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
+    let now = crate::clock::wall().as_millis();
     let marked = catch_unwind(|| -> Result<(), redb::Error> {
         let database = open(&path)?;
         write(&database, read(&database)?.or(Some(now)))
