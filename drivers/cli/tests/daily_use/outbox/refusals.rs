@@ -72,7 +72,7 @@ fn a_default_station_takes_the_longest_fact_that_an_outbox_takes() {
     let reader = site.sub("--count 1");
     // The other fields of a publication take under 400 bytes.
     let longest = format!("{}\n", "x".repeat(1_048_048));
-    let publish = |line: &str| site.publish("--key key --outbox box", line.to_owned());
+    let publish = |line: &str| site.publish("--key key --outbox box", line);
     publish(&longest).exits(0);
     assert_eq!(status(&site, "box")["set_aside"], 0);
     assert!(reader.exits(0).out() == longest);

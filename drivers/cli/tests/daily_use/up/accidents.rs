@@ -87,7 +87,7 @@ fn members_without_records_cause_a_warning() {
 #[ignore = "slow"]
 fn an_empty_or_missing_station_file_opens_nothing() {
     let site = Site::new();
-    let service = up(&site, "--reload");
+    let service = up(&site, &format!("--reload {}", super::ONLY_THE_GROUP));
     site.start("invite team alice").exits(0);
     let table = site.read("alice/node.toml");
     site.write(

@@ -53,8 +53,14 @@ fn the_refusal_outlasts_a_reload_and_a_restart_and_ends_with_the_relay() {
     service.awaits(CLOSED).stops("-TERM", 0);
     relay.stops("-TERM", 0);
 
-    let drill = up(&site, "--alone");
-    publish(&site, "early", "-m drill").exits(0);
+    let drill = site.start("up team --alone").awaits("--until-now");
+    let address = between(&drill.out(), "--station ", " ");
+    publish(
+        &site,
+        "early",
+        &format!("-m drill --station {}", address.trim()),
+    )
+    .exits(0);
     drill.stops("-TERM", 0);
 
     let service = up(&site, "--reload");

@@ -211,8 +211,7 @@ fn a_mesh_serves_terms_and_returns_them_to_a_restored_folder() {
     fs::rename(site.folder.join("older"), site.folder.join("team")).unwrap();
     assert!(term(&site, "alice").is_none());
     let _up = start().awaits("connected to 1 of 1 peers");
-    // The peer had read beyond the end of the restored log.
-    wait_until(|| invited(&site) == ["alice hi", "damaged", "guest hi", "stolen"]);
+    wait_until(|| invited(&site) == ["alice hi", "guest hi", "restored", "stolen"]);
     for day in [16, 32, 48] {
         site.shift(&format!("+{day}d"));
         let since = wall() + (day - 1) * 86_400_000;
@@ -224,7 +223,7 @@ fn a_mesh_serves_terms_and_returns_them_to_a_restored_folder() {
         });
     }
     publish(&site, "desk", "-m back --wait 45s").exits(0);
-    let all = ["alice hi", "damaged", "desk back", "guest hi", "stolen"];
+    let all = ["alice hi", "desk back", "guest hi", "restored", "stolen"];
     assert_eq!(invited(&site), all);
 }
 
