@@ -63,6 +63,10 @@ impl Socket for EdgeTriggered {
         self.stream.shutdown(Shutdown::Write)
     }
 
+    fn abandon(&mut self) {
+        tcp::abandon(&self.stream);
+    }
+
     fn is_connected(&mut self) -> io::Result<bool> {
         if !self.connected {
             // mio requires this order. On Windows, `peer_addr` succeeds while the attempt runs.

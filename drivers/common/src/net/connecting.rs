@@ -98,6 +98,10 @@ impl<S: Socket> Connecting<S> {
     }
 
     fn fail(&mut self, now: Now, fault: TlsFault) {
+        // A dial that is given up would keep repeating its first message beside the next one.
+        if fault == TlsFault::HandshakeTimeout && !self.transport.is_accepted() {
+            self.transport.socket().abandon();
+        }
         self.fault = Some(fault);
         self.until = now.mono.saturating_add(timeouts::CLOSE_LINK);
     }
@@ -159,6 +163,16 @@ mod tests {
         assert_eq!(opening.deadline(), second(20).mono);
         let over = Err(TlsFault::HandshakeTimeout.text());
         assert_eq!(opening.step(second(20)), over);
+    }
+
+    #[test]
+    fn a_dial_whose_handshake_times_out_is_reset() {
+        let ((here, _there), (dialling, _)) = (ends(), sessions());
+        let mut opening = Connecting::new(Transport::new(here, Some(dialling), None), second(0));
+        for (at, is_abandoned) in [(0, false), (9, false), (10, true)] {
+            assert_eq!(opening.step(second(at)), Ok(None));
+            assert_eq!(opening.transport().socket().is_abandoned, is_abandoned);
+        }
     }
 
     #[test]

@@ -8,7 +8,9 @@
 //!
 //! A link ends when the core closes it, the peer's stream ends, a write fails or TLS fails. Once it
 //! is closing, it has `timeouts::CLOSE_LINK` to exchange its last bytes. When `is_over` returns
-//! `true`, the driver drops the socket and reports `reason` to the core.
+//! `true`, the driver drops the socket and reports `reason` to the core. If the link was given up
+//! because its peer is silent, that resets the connection, so that its unsent bytes do not compete
+//! with the next link. After any other end, the kernel may still deliver them.
 
 mod coalescing;
 
@@ -289,6 +291,13 @@ impl LinkTask {
     /// resets the connection, which can discard the goodbye.
     pub fn is_over(&mut self, transport: &mut Transport<impl Socket>, now: Now) -> bool {
         if self.close_at.is_some_and(|at| now.mono >= at) {
+            let reason = self.reason();
+            if matches!(
+                reason,
+                CloseReason::LivenessLost | CloseReason::HandshakeTimeout
+            ) {
+                transport.socket().abandon();
+            }
             return true;
         }
         if self.fault.is_some() {

@@ -101,6 +101,13 @@ pub fn send<'a>(socket: impl Into<SockRef<'a>>, slices: &[IoSlice<'_>]) -> io::R
     socket.into().send_vectored_with_flags(slices, SEND_FLAGS)
 }
 
+/// Makes closing the socket reset its connection. The kernel would otherwise keep sending its
+/// buffer for minutes. A kernel that refuses this still closes the socket, so that is no error.
+#[doc(hidden)]
+pub fn abandon<'a>(socket: impl Into<SockRef<'a>>) {
+    socket.into().set_linger(Some(Duration::ZERO)).ok();
+}
+
 /// Creates a non-blocking listener and returns it with its bound address. Accepted sockets inherit
 /// the buffer size.
 ///

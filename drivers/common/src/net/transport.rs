@@ -73,6 +73,10 @@ pub trait Socket {
     /// The socket's errors.
     fn shut(&mut self) -> io::Result<()>;
 
+    /// Makes dropping the socket reset the connection and discard what it has not sent. Only a
+    /// socket that would go on sending needs to implement this.
+    fn abandon(&mut self) {}
+
     /// Whether the connection is established. Always true for an accepted socket.
     ///
     /// # Errors

@@ -90,3 +90,37 @@ pub fn a_node_of_which_one_half_is_gone_is_left_by_its_station<D: Driver>(driver
     assert_eq!((asked, answered), (2, 2));
     assert!(since.elapsed() >= 2 * EVERY, "{:?}", since.elapsed());
 }
+
+/// A node and a station reset a connection whose peer is silent. After a plain close, the kernel
+/// would go on sending what it holds, and take the network from the next link.
+pub fn a_link_that_is_given_up_is_reset<D: Driver>(driver: &D) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let at = listener.local_addr().expect("it has an address");
+    let scheme = if D::SECURE { "tls" } else { "tcp" };
+    let address = format!("{scheme}://{}@{at}", id(1));
+    let _node = driver
+        .start_probing_node(key(2), &[address], EVERY)
+        .expect("a node starts");
+    let (to_node, _) = listener.accept().expect("the node dials");
+    let silent = |stream: &TcpStream, role, key| {
+        let stream = stream.try_clone().expect("a second descriptor");
+        Peer::new::<D>(stream, role, key).shake_hands();
+    };
+    silent(&to_node, Role::Station, 1);
+
+    let settings = Kit::new(driver).settings(1);
+    let station = driver
+        .start_station(settings.configure(|config| config.probe_every(EVERY)))
+        .expect("a station starts on a free port");
+    let at = host(&driver.station_address(&station));
+    let to_station = TcpStream::connect(at).expect("the station accepts");
+    silent(&to_station, Role::Node, 2);
+
+    let deadline = Instant::now() + 3 * EVERY + TIMEOUT;
+    for (stream, side) in [(to_node, "node"), (to_station, "station")] {
+        while stream.take_error().expect("a socket").is_none() {
+            assert!(Instant::now() < deadline, "the {side} has sent no reset");
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+}

@@ -171,3 +171,16 @@ fn delayed_output_has_a_deadline_and_is_released_by_an_empty_socket_or_a_close()
         assert!(!link.read(&mut transport, &mut IoCounters::default()));
     }
 }
+
+#[test]
+fn only_a_link_whose_peer_is_silent_is_reset() {
+    use CloseReason::{HandshakeTimeout, LivenessLost, Normal, SlowReader};
+    for reason in [LivenessLost, HandshakeTimeout, Normal, SlowReader] {
+        let (_, mut transport, mut link, _peer, _far) = linked();
+        link.close(second(1), reason);
+        assert!(!link.is_over(&mut transport, second(1)));
+        assert!(link.is_over(&mut transport, second(2)));
+        let is_silent = matches!(reason, LivenessLost | HandshakeTimeout);
+        assert_eq!(transport.socket().is_abandoned, is_silent, "{reason:?}");
+    }
+}

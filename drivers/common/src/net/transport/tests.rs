@@ -26,6 +26,7 @@ pub(crate) struct Pipe {
     calls: u32,
     /// Reads that reached the socket.
     pub(crate) reads: u32,
+    pub(crate) is_abandoned: bool,
 }
 
 pub(crate) fn ends() -> (Pipe, Pipe) {
@@ -38,6 +39,7 @@ pub(crate) fn ends() -> (Pipe, Pipe) {
         signals: false,
         calls: 0,
         reads: 0,
+        is_abandoned: false,
     };
     (end(&ways[0], &ways[1]), end(&ways[1], &ways[0]))
 }
@@ -99,6 +101,10 @@ impl Socket for Pipe {
         self.read_size -= count;
         self.outgoing.borrow_mut().bytes.extend(&offered[..count]);
         Ok(count)
+    }
+
+    fn abandon(&mut self) {
+        self.is_abandoned = true;
     }
 
     fn shut(&mut self) -> io::Result<()> {
