@@ -83,8 +83,16 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
         request = file.resume(request)?;
     }
     let group = sealing.begin_join(&node)?;
-    // Subscribing before the first link is up sends the request with the least delay. Its facts
-    // wait for the keys, which the node fetches meanwhile.
+    let has_keys = async || {
+        let keys = Shutdown::cancels(sealing.await_keys(&node, group, &args.node)).await;
+        keys.transpose().map(|keys| keys.is_some())
+    };
+    // Subscribing before the keys are there saves two round trips. But on a slow link, each step
+    // of the request for keys would queue behind a replay, which can be of any length.
+    let replays = args.history.replays() || args.resume.is_some();
+    if replays && !has_keys().await? {
+        return Ok(stopped_early(&args));
+    }
     let subscription = node.read_with(args.history.apply(request)).subscribe();
     let subscription =
         subscription
@@ -96,8 +104,7 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
                 NodeError::UnknownMembers => refuse(&format!("{error}. {MEMBER_FLAGS}")),
                 _ => refuse(&format!("{error}. correct the filter or the sources")),
             })?;
-    let keys = Shutdown::cancels(sealing.await_keys(&node, group, &args.node)).await;
-    if keys.transpose()?.is_none() {
+    if !replays && !has_keys().await? {
         return Ok(stopped_early(&args));
     }
     let connected = Shutdown::cancels(node::connected(&node, &args.node)).await;

@@ -46,6 +46,11 @@ impl HistoryArgs {
         }
     }
 
+    /// Whether the run asks for more of the history than its last values.
+    pub(super) fn replays(&self) -> bool {
+        self.since.is_some() || self.until.is_some()
+    }
+
     /// Whether the run ends with the history.
     pub(super) fn ends(&self) -> bool {
         self.until_now || self.until.is_some()
