@@ -46,6 +46,8 @@ pub(crate) struct Traffic {
     stride: Duration,
     /// The time between the latest bytes and those before them.
     silence: Duration,
+    /// Until when the slowest link would be busy with the arrived bytes, for one timeout at most.
+    busy_until: Instant,
     round_trip: Duration,
     /// When the last probe was due that was answered promptly.
     clear_at: Option<Instant>,
@@ -62,6 +64,7 @@ impl Traffic {
             confirmed: nothing,
             stride: Duration::ZERO,
             silence: Duration::ZERO,
+            busy_until: now,
             round_trip,
             clear_at: None,
             max_frame,
@@ -92,6 +95,11 @@ impl Traffic {
         }
         let needed = self.stride.saturating_add(transfer_time(bytes));
         self.stride = needed.min(self.silence);
+        let busy_for = self
+            .busy_until
+            .saturating_since(now)
+            .saturating_add(transfer_time(bytes));
+        self.busy_until = now.saturating_add(busy_for.min(self.timeout));
         let bytes = self.arrived.bytes.saturating_add(bytes);
         self.arrived = Count { bytes, at: now };
     }
@@ -146,6 +154,17 @@ impl Traffic {
     pub(crate) fn next_arrival_by(&self) -> Instant {
         let wait = self.stretch(Duration::ZERO, 0);
         self.arrived.at.saturating_add(wait)
+    }
+
+    /// Whether bytes are arriving, behind which an answer that became overdue at `since` can be
+    /// queued. The small frames of an idle link do not count. The bytes may pause for the link's
+    /// timeout if a frame `is_incomplete`, or if they have already held that answer up.
+    pub(crate) fn has_backlog(&self, now: Instant, since: Instant, is_incomplete: bool) -> bool {
+        let is_arriving = match is_incomplete || since < now {
+            true => now.saturating_since(self.arrived.at) < self.timeout,
+            false => self.busy_until.saturating_since(now) >= transfer_time(MIN_ADVANCE),
+        };
+        is_arriving && self.may_delay_answer(now, since)
     }
 
     /// Whether an answer that became overdue at `since` can still be queued behind the arriving

@@ -25,6 +25,7 @@ mod rules;
 mod script;
 mod serving;
 mod sleeping;
+mod slow_links;
 mod twins;
 mod valve;
 mod waiting;

@@ -48,6 +48,11 @@ impl Client {
         self.groups.expects_answer(group)
     }
 
+    /// Whether a group's keys are late because a slow link carries other bytes first.
+    pub(crate) fn are_keys_held_up(&self, group: GroupId) -> bool {
+        self.groups.is_held_up(self.now, group)
+    }
+
     /// Replaces a refusal that blames the distributor, if this node's link or clock is the cause.
     pub(crate) fn explain_refusal(&self, refusal: Refusal) -> Refusal {
         match refusal {

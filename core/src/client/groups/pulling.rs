@@ -129,6 +129,11 @@ impl Groups {
         joined.is_some_and(|joined| joined.pulls.expects_answer())
     }
 
+    pub(crate) fn is_held_up(&self, now: Now, id: GroupId) -> bool {
+        let joined = self.joined.get(id);
+        joined.is_some_and(|joined| joined.pulls.is_held_up(now.mono))
+    }
+
     /// The sum of the stages that the groups' pulls of their current keys have completed.
     pub(crate) fn pull_stage(&self) -> u8 {
         let stages = self.joined.iter().map(|(_, joined)| joined.pull_stage());

@@ -13,6 +13,9 @@
 //! result. A timeout while a link is up doubles the time for the next pull, up to `LONGEST_STEP`.
 //! The attempts of a failed pull stay open as *late* ones, because a busy distributor may still
 //! answer. The first answer other than a temporary refusal ends all attempts for the same keys.
+//!
+//! On a slow link, each answer can queue behind minutes of facts. A step does not time out while
+//! that may be so, because the distributor would get the blame and the waiting calls would fail.
 
 mod attempts;
 mod distributors;
@@ -64,6 +67,8 @@ pub(crate) struct Pulls {
     answered_under: Vec<Advertised>,
     /// The time for each step of the next pull.
     timeout: Duration,
+    /// When a link's backlog last held up a pull, unless one has timed out or got its answer since.
+    held_up_at: Option<Instant>,
     tasks: VecDeque<Task>,
     /// Whether `poll_task` has yet to act on an input.
     has_work: bool,
@@ -78,6 +83,7 @@ impl Pulls {
             distributors: Distributors::default(),
             answered_under: Vec::new(),
             timeout: PULL_PATIENCE,
+            held_up_at: None,
             tasks: VecDeque::new(),
             has_work: false,
             rng,
@@ -142,6 +148,11 @@ impl Pulls {
         !self.attempts.open.is_empty() || self.running.iter().any(has_advanced)
     }
 
+    /// Whether a backlog holds up a pull, or has so recently that its next step may be under way.
+    pub(super) fn is_held_up(&self, now: Instant) -> bool {
+        (self.held_up_at).is_some_and(|at| now.saturating_since(at) < LONGEST_STEP)
+    }
+
     pub(super) fn has_work(&self) -> bool {
         self.has_work
     }
@@ -153,7 +164,11 @@ impl Pulls {
         }
         if self.tasks.is_empty() && has_link {
             while let Some(wish) = self.try_next_targets(now) {
-                self.fail(wish, UnopenedReason::NoDistributor);
+                // A call can expire behind a backlog, which says nothing about its target.
+                match (self.running.iter()).any(|pull| pull.wish == wish && pull.is_held_up()) {
+                    true => self.start(now, wish),
+                    false => self.fail(wish, UnopenedReason::NoDistributor),
+                }
             }
             let lookups = core::iter::from_fn(|| self.distributors.poll_lookup());
             self.tasks.extend(lookups.map(Task::Find));
@@ -333,7 +348,7 @@ impl Pulls {
                 if wish.which == KeySelector::Current {
                     self.answered_under = attempt.advertised;
                 }
-                self.timeout = PULL_PATIENCE;
+                (self.timeout, self.held_up_at) = (PULL_PATIENCE, None);
                 self.attempts.cancel(|other| other.wish == wish);
                 self.finish(wish, answer);
             }
@@ -370,6 +385,23 @@ impl Pulls {
         let pulls = self.running.iter().map(Pull::poll_timeout).min();
         let lookups = self.distributors.poll_timeout();
         soonest(soonest(pulls, lookups), self.attempts.poll_timeout())
+    }
+
+    /// Extends the overdue steps whose answers may be queued on a link, and passes the wish of
+    /// each to `keep_open`. Call it before `handle_timeout`.
+    pub(super) fn extend(
+        &mut self,
+        now: Instant,
+        has_backlog: &mut dyn FnMut(Instant) -> bool,
+        mut keep_open: impl FnMut(Wish),
+    ) {
+        for pull in self.running.iter_mut().filter(|it| it.deadline <= now) {
+            let is_held_up = pull.extend(now, has_backlog);
+            self.held_up_at = is_held_up.then_some(now);
+            if is_held_up {
+                keep_open(pull.wish);
+            }
+        }
     }
 
     pub(super) fn handle_timeout(&mut self, now: Instant, has_link: bool) {

@@ -5,10 +5,13 @@
 //! times the silence after any request. This module runs the one that is due, with what the
 //! connection knows about its traffic and its probes (pings).
 
+use alloc::vec::Vec;
+
 use super::watch::Verdict;
 use super::{ClientLink, Links};
 use crate::LinkId;
-use crate::base::time::{Duration, Instant, soonest};
+use crate::base::time::{Duration, Instant, Now, soonest};
+use crate::client::types::Actions;
 use crate::link::PROBE_EVERY;
 use crate::link::connection::Connection;
 use crate::link::traffic::Traffic;
@@ -65,6 +68,49 @@ impl Links {
         if let Some(connection) = self.connections.get_mut(link).filter(|it| it.is_live()) {
             watch(connection, now);
         }
+    }
+
+    /// When a byte last arrived on any link that is up.
+    pub(in crate::client) fn last_arrival(&self) -> Option<Instant> {
+        let live = self.connections.iter().filter(|(_, it)| it.is_live());
+        live.map(|(_, it)| it.last_arrival()).max()
+    }
+
+    /// Probes every link, and ends one that then stays silent, whatever its probe interval.
+    pub(in crate::client) fn await_sign_of_life(&mut self, now: Now, actions: &mut Actions) {
+        let live = self.connections.iter().filter(|(_, it)| it.is_live());
+        for link in Vec::from_iter(live.map(|(link, _)| link)) {
+            self.watch_reply(now.mono, link);
+            self.probe(now, link, actions);
+        }
+    }
+
+    fn probe(&mut self, now: Now, link: LinkId, actions: &mut Actions) {
+        if let Some(connection) = self.connections.get_mut(link) {
+            connection.probe(now);
+            self.connections.refresh(link, actions);
+        }
+    }
+
+    /// Whether an answer that became overdue at `since` may be queued behind the arriving bytes of
+    /// a link. It probes each such link, because a prompt answer rules that out.
+    pub(in crate::client) fn probe_backlogs(
+        &mut self,
+        now: Now,
+        since: Instant,
+        actions: &mut Actions,
+    ) -> bool {
+        let has_backlog = |connection: &Connection<ClientLink>| {
+            let is_incomplete = connection.is_within_long_frame();
+            let traffic = connection.traffic().filter(|_| connection.is_live());
+            traffic.is_some_and(|it| it.has_backlog(now.mono, since, is_incomplete))
+        };
+        let links = self.connections.iter().filter(|(_, it)| has_backlog(it));
+        let links = Vec::from_iter(links.map(|(link, _)| link));
+        for &link in &links {
+            self.probe(now, link, actions);
+        }
+        !links.is_empty()
     }
 }
 

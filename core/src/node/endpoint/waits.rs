@@ -174,11 +174,12 @@ pub struct KeyWait {
 }
 
 impl KeyWait {
-    /// Returns why the wait goes on, unless it is routine. If the node cannot ask for keys, that
-    /// is `NoStation` or `WrongClock` instead of a failure of the group's distributor.
+    /// Returns why the wait goes on, unless nothing is wrong. If the node cannot ask for keys,
+    /// that is `NoStation` or `WrongClock` instead of a failure of the group's distributor.
     ///
     /// # Errors
     /// The call has `waited` for its `limit`, or the last request `failed` for a lasting reason.
+    /// No limit applies while the keys are queued behind other bytes on a slow link.
     pub fn check(
         &mut self,
         client: &Client,
@@ -188,7 +189,9 @@ impl KeyWait {
         limit: Duration,
     ) -> Result<Option<Refusal>, Refusal> {
         self.failed = failed.or(self.failed);
-        if self.failed.is_none() && waited < ONE_PULL && is_routine(client, group) {
+        let is_usual = self.failed.is_none() && waited < ONE_PULL && is_routine(client, group);
+        let may_pass = self.failed.is_none_or(UnopenedReason::is_passing);
+        if is_usual || may_pass && client.are_keys_held_up(group) {
             return Ok(None);
         }
         let reason = self.failed.unwrap_or(UnopenedReason::NoDistributor);

@@ -7,6 +7,7 @@
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::num::NonZeroU32;
 
 use super::host::{Host, Links};
 use crate::collections::btree::{BTreeMap, BTreeSet};
@@ -14,6 +15,8 @@ use crate::{Duration, Instant};
 
 /// The most bytes that a connection holds in each direction.
 const CAPACITY: usize = 256 * 1024;
+/// A throttled connection delivers a write in pieces of this many bytes.
+const SEGMENT: usize = 1400;
 
 /// One end of a connection in memory, from [`Testbed::connect`](super::Testbed::connect).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -52,6 +55,8 @@ pub(super) struct Wires {
     news: BTreeSet<(Instant, Socket)>,
     /// A host, and the writes to and from it.
     pub(super) metered: Option<(Host, Vec<MeteredWrite>)>,
+    /// The hosts whose connections carry only this many bits a second in each direction.
+    pub(super) rates: BTreeMap<Host, NonZeroU32>,
 }
 
 /// The state of an open socket.
@@ -72,6 +77,23 @@ struct End {
 }
 
 impl End {
+    /// Takes a write of the far end. Returns when its first bytes leave there.
+    fn queue(&mut self, now: Instant, bytes: &[u8], rate: Option<NonZeroU32>) -> Instant {
+        self.incoming_bytes += bytes.len();
+        let Some(rate) = rate else {
+            self.incoming.push_back((now, bytes.to_vec()));
+            return now;
+        };
+        let first = self.incoming.len();
+        let mut sent_at = self.incoming.back().map_or(now, |(at, _)| now.max(*at));
+        for segment in bytes.chunks(SEGMENT) {
+            let time = Duration::from_secs(8 * segment.len() as u64) / rate.get();
+            sent_at = sent_at.saturating_add(time);
+            self.incoming.push_back((sent_at, segment.to_vec()));
+        }
+        self.incoming.get(first).map_or(now, |(at, _)| *at)
+    }
+
     /// When the next bytes arrive, or else the end of the stream.
     fn next_arrival(&self) -> Option<Instant> {
         let sent = self.incoming.front().map(|(at, _)| *at).or(self.closed_at);
@@ -118,9 +140,9 @@ impl Wires {
         let count = bytes.len().min(CAPACITY - far.incoming_bytes);
         far.is_full |= count < bytes.len();
         if count > 0 {
-            far.incoming.push_back((self.time, bytes[..count].to_vec()));
-            far.incoming_bytes += count;
-            let arrival = self.time.saturating_add(far.delay);
+            let rate = self.rates.get(&far.owner).or(self.rates.get(&far.remote));
+            let first_sent = far.queue(self.time, &bytes[..count], rate.copied());
+            let arrival = first_sent.saturating_add(far.delay);
             self.news.insert((arrival, socket.far_end()));
             if let Some((host, writes)) = &mut self.metered
                 && [far.owner, far.remote].contains(host)

@@ -5,7 +5,8 @@
 //! timeout, so that a pull succeeds on a slow link, but no pull lasts beyond `MAX_TIMEOUT`. A
 //! *target* is a distributor with one version of its advertisement. The pull tries each target
 //! once, unless `retry_later` or `repeat` puts it back. At `waits_until` it may try the next one,
-//! and at `deadline`, `Pulls` fails it with `NoDistributor`.
+//! and at `deadline`, `Pulls` fails it with `NoDistributor`. Both limits move while the pull is
+//! *held up*, which means that its answer may be queued behind other bytes on a slow link.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -20,6 +21,8 @@ use crate::{Duration, Instant, NodeId};
 
 /// The longest wait after a full queue. Each retry takes time from the host that must empty it.
 const LONGEST_QUEUE_RETRY: Duration = Duration::from_secs(16);
+/// How often a pull that is held up looks at its links again.
+const BACKLOG_CHECK: Duration = Duration::from_secs(1);
 
 /// What a pull asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +74,8 @@ pub(super) struct Pull {
     pub(super) deadline: Instant,
     /// Until then, the pull tries no further target.
     pub(super) waits_until: Option<Instant>,
+    /// When the present step ran out of time, if the pull has been held up since.
+    overdue_since: Option<Instant>,
     started_at: Instant,
     /// No step moves the deadline beyond this time.
     ends_at: Instant,
@@ -89,6 +94,7 @@ impl Pull {
             timeout,
             deadline: now.saturating_add(timeout),
             waits_until: None,
+            overdue_since: None,
             started_at: now,
             ends_at: now.saturating_add(MAX_TIMEOUT),
             untried: VecDeque::new(),
@@ -128,6 +134,28 @@ impl Pull {
     pub(super) fn begin_step(&mut self, at: Instant, completed: Stage) {
         self.stage = self.stage.max(completed);
         self.deadline = at.saturating_add(self.timeout).min(self.ends_at);
+        self.overdue_since = None;
+    }
+
+    /// Gives an overdue step more time if a link `has_backlog` since it became overdue. Returns
+    /// whether it did.
+    pub(super) fn extend(
+        &mut self,
+        now: Instant,
+        has_backlog: &mut dyn FnMut(Instant) -> bool,
+    ) -> bool {
+        let since = self.overdue_since.unwrap_or(now);
+        let extends = has_backlog(since);
+        if extends {
+            self.overdue_since = Some(since);
+            self.deadline = now.saturating_add(BACKLOG_CHECK);
+            self.ends_at = now.saturating_add(MAX_TIMEOUT);
+        }
+        extends
+    }
+
+    pub(super) fn is_held_up(&self) -> bool {
+        self.overdue_since.is_some()
     }
 
     /// Like `begin_step`, for a step of a call. If the target has frozen, the next one gets its

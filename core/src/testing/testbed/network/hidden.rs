@@ -34,6 +34,17 @@ impl Testbed {
         earlier.map_or_else(Vec::new, |(_, writes)| writes)
     }
 
+    /// Limits each connection of a host to this rate in each direction, for all later writes. Zero
+    /// lifts the limit. The checker is not told, so it excuses no loss by it.
+    #[doc(hidden)]
+    pub fn throttle(&mut self, host: Host, bits_per_second: u32) {
+        let rates = &mut self.network.wires.rates;
+        match core::num::NonZeroU32::new(bits_per_second) {
+            Some(rate) => rates.insert(host, rate),
+            None => rates.remove(&host),
+        };
+    }
+
     /// Leaves all other stations out of the settings of a node's later runs.
     #[doc(hidden)]
     pub fn dial_only(&mut self, node: Host, station: Host) {

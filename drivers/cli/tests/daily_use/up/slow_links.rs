@@ -237,6 +237,30 @@ fn assert_photo_and_readings_arrive(bytes: usize, sender: &str, reader: &str) {
 }
 
 #[test]
+#[ignore = "takes 140 s"]
+fn a_history_that_begins_with_a_photo_reaches_a_new_reader() {
+    assert_first_photo_arrives("--since start");
+}
+
+#[test]
+#[ignore = "takes 140 s"]
+fn a_photo_as_the_last_value_reaches_a_new_reader() {
+    assert_first_photo_arrives("--last --wait 30s");
+}
+
+/// The photo takes longer than `sub` waits for its first keys.
+fn assert_first_photo_arrives(start: &str) {
+    let photo = "x".repeat(PHOTO_BYTES) + "\n";
+    let realm = Realm::start(Line::slow(16_000, SATELLITE.round_trip), "");
+    let publisher = realm.publish("desk/near", "camera", "");
+    publisher.feed(&photo).exits(0);
+    let mut reader = realm.read("desk/far", &format!("{start} --until-now"));
+    let code = reader.running.wait(Duration::from_secs(300));
+    assert_eq!(code, 0, "{}", reader.err());
+    assert!(reader.out() == photo, "{}", reader.err());
+}
+
+#[test]
 #[ignore = "takes 200 s"]
 fn a_backlog_leaves_a_device_on_one_connection() {
     assert_backlog_arrives("pump/far", "desk/near");
