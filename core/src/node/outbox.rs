@@ -17,6 +17,7 @@ mod pace;
 mod requests;
 mod sender;
 mod signatures;
+mod takeover;
 mod tallying;
 mod topic_window;
 

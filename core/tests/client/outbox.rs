@@ -37,6 +37,10 @@ struct Outbox {
     room: usize,
     signatures: BTreeMap<u64, Vec<Signature>>,
     silent_until: WallMs,
+    cuts: u8,
+    /// Whether another process holds the lock, and whether this one does.
+    is_locked_out: bool,
+    has_lock: bool,
     loads: Vec<Range<u64>>,
     causes: Vec<Cause>,
 }
@@ -69,6 +73,9 @@ impl Outbox {
             room: usize::MAX,
             signatures: BTreeMap::new(),
             silent_until: WallMs::new(0),
+            cuts: 0,
+            is_locked_out: false,
+            has_lock: false,
             loads: Vec::new(),
             causes: Vec::new(),
         }
@@ -89,7 +96,9 @@ impl Outbox {
     }
 
     fn serve(&mut self, request: Request) -> Answer {
+        self.has_lock = !self.is_locked_out && !matches!(request, Request::Unlock);
         match request {
+            Request::Find(_) if self.is_locked_out => Answer::Locked,
             Request::Tally => unreachable!("this outbox makes no tallies"),
             Request::Find(1) if !self.other_rows.is_empty() => Answer::Found(Some(Queue {
                 id: 1,
@@ -97,6 +106,7 @@ impl Outbox {
                 topic: OTHER_TOPIC.to_owned(),
                 rows: self.other_rows.clone(),
                 silent_until: WallMs::new(0),
+                cuts: 0,
             })),
             Request::Find(0) if self.rows.is_empty() => self.serve(Request::Find(1)),
             Request::Find(from) => Answer::Found((from == 0).then(|| Queue {
@@ -105,6 +115,7 @@ impl Outbox {
                 topic: TOPIC.to_owned(),
                 rows: self.rows.clone(),
                 silent_until: self.silent_until,
+                cuts: self.cuts,
             })),
             Request::Load(mut load) => {
                 let fitting = load.bytes.div_ceil(self.length.max(1)) as u64;
@@ -117,12 +128,14 @@ impl Outbox {
                 let signatures = commit.signatures.into_iter();
                 self.signatures
                     .extend(signatures.map(|((_, index), all)| (index, all)));
-                self.rows.start = commit.removed.get(&0).copied().unwrap_or(self.rows.start);
+                if let Some(&start) = commit.removed.get(&0) {
+                    (self.rows.start, self.cuts) = (start, 0);
+                }
                 self.other_rows.start = *commit.removed.get(&1).unwrap_or(&self.other_rows.start);
                 self.set_aside
                     .extend(commit.set_aside.iter().map(|it| it.reason));
                 for held in commit.held {
-                    self.silent_until = held.silent_until;
+                    (self.silent_until, self.cuts) = (held.silent_until, held.cuts);
                     self.causes.push(held.cause);
                 }
                 Answer::Done

@@ -68,6 +68,9 @@
 //! `outbox-v2/` holds a closed outbox of `NODE` with pages of 1 KiB. Two runs have stored 1 to 20
 //! on `demo/a`.
 //!
+//! `cut-v1/` holds an outbox of `NODE` with a count of cuts. A link was lost within its fact of
+//! 20,000 times `x` on `demo/a`, and 1 to 20 wait on `demo/b`.
+//!
 //! Release 0.1.5 wrote the next three sets. In each, `NODE` published 1 to 20.
 //!
 //! `stream-v2/` holds a stream of layout 2, as NATS 2.9 has stored it. After the upload, a station
@@ -725,6 +728,19 @@ fn an_outbox_with_small_pages_delivers_its_facts() {
     let from = format!("--from={NODE}");
     let replay = run(&["sub", "demo/a", &from, "--since=start", "--until-now", &at]);
     assert_eq!(stdout(&replay), numbers(1, 21));
+}
+
+#[test]
+fn an_outbox_with_a_cut_fact_delivers_that_after_its_other_topics() {
+    let (files, outbox) = (Files::new(), Files::of("cut-v1"));
+    let station = Station::start(&["--data", &files.path("data"), "--keep", "demo"]);
+    let at = format!("--station={}", station.address);
+    let key = files.path("node.key");
+    let sent = run(&["outbox", "send", &outbox.path(""), "--key", &key, &at]);
+    assert!(sent.status.success(), "{}", stderr(&sent));
+    let from = format!("--from={NODE}");
+    let replay = run(&["sub", "demo/*", &from, "--since=start", "--until-now", &at]);
+    assert!(stdout(&replay) == numbers(1, 21) + &"x".repeat(20_000) + "\n");
 }
 
 /// These sets have memberships, which expire, so the tests set the clock back.

@@ -50,6 +50,17 @@ impl Client {
         self.links.advancing_until(self.now.mono)
     }
 
+    /// When a byte last arrived from any station. `None` without a link.
+    pub(crate) fn last_arrival(&self) -> Option<Instant> {
+        self.links.last_arrival()
+    }
+
+    /// Makes each link either bring a byte or end.
+    pub(crate) fn await_sign_of_life(&mut self, now: Now) {
+        let now = self.advance_clock(now);
+        self.links.await_sign_of_life(now, &mut self.actions);
+    }
+
     /// The longest round trip among the links, as their handshakes have measured it.
     pub(crate) fn round_trip(&self) -> Duration {
         self.links.round_trip()

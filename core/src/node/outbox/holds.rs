@@ -15,8 +15,10 @@
 //! A long row that was *cut* by a lost link would block the next link too. So it lets the other
 //! topics go first there, for up to `HEAD_START`, and its pause grows faster.
 //!
-//! Holds are in memory. A queue's `silent_until` comes from the store instead, and forbids even a
-//! probe, in every process.
+//! Holds are in memory, but two things reach every process through the store. A queue's
+//! `silent_until` forbids even a probe. Its count of `cuts` makes the next sender yield to the
+//! other topics too, and sets the pause after a further cut. A sender that meets a cut row for the
+//! first time takes only the shortest pause, because its link may be a better one.
 
 use core::ops::RangeBounds;
 
@@ -57,8 +59,10 @@ struct Hold {
     pause: Duration,
     /// The pause while keys are under way. It leaves `pause` as it is.
     key_pause: Duration,
-    /// The pause after the row was last cut, or zero. Other causes leave it as it is.
-    cut_pause: Duration,
+    /// How often the row was cut, in any process.
+    cuts: u8,
+    /// When the row last failed, or the sender learnt of a cut. A head start begins no earlier.
+    held_at: Instant,
     /// Whether the last attempt has found the keys under way.
     awaits_keys: bool,
     /// Since when the queue has been denied. This outlasts a row that expires meanwhile.
@@ -67,6 +71,20 @@ struct Hold {
 }
 
 impl Hold {
+    fn new(now: Instant, row: u64, denied_since: Option<Instant>) -> Self {
+        Self {
+            row,
+            cause: None,
+            pause: Duration::ZERO,
+            key_pause: Duration::ZERO,
+            cuts: 0,
+            held_at: now,
+            awaits_keys: false,
+            denied_since,
+            probe_at: now,
+        }
+    }
+
     fn is_long_denied(&self, now: Instant) -> bool {
         (self.denied_since).is_some_and(|since| now.saturating_since(since) >= DENIAL_PATIENCE)
     }
@@ -96,39 +114,71 @@ pub(super) struct Holds {
 impl Holds {
     /// Holds a queue at `row`. Returns whether the cause must be reported.
     pub(super) fn insert(&mut self, now: Instant, queue: QueueId, row: u64, cause: Cause) -> bool {
-        let earlier = self.by_queue.remove(&queue);
-        let denied_since = earlier.as_ref().and_then(|hold| hold.denied_since);
-        let mut hold = earlier.filter(|hold| hold.row == row).unwrap_or(Hold {
-            row,
-            cause: None,
-            pause: Duration::ZERO,
-            key_pause: Duration::ZERO,
-            cut_pause: Duration::ZERO,
-            awaits_keys: false,
-            denied_since,
-            probe_at: now,
-        });
+        let mut hold = self.take(now, queue, row);
         if cause != Cause::KeysPending {
-            hold.denied_since = cause.is_denial().then(|| denied_since.unwrap_or(now));
+            hold.denied_since = cause.is_denial().then(|| hold.denied_since.unwrap_or(now));
         }
         let is_long_denied = hold.is_long_denied(now);
-        let (pause, [least, most]) = match cause {
-            Cause::KeysPending => (&mut hold.key_pause, KEY_PAUSES),
-            Cause::Refused(Expired | NotYetValid) if self.is_clock_wrong => {
-                (&mut hold.pause, CLOCK_PAUSES)
-            }
-            Cause::Cut => (&mut hold.cut_pause, CUT_PAUSES),
-            _ if is_long_denied => (&mut hold.pause, [DENIED_PAUSE; 2]),
-            _ => (&mut hold.pause, PAUSES),
+        let double = |pause: &mut Duration, [least, most]: [Duration; 2]| {
+            *pause = pause.saturating_mul(2).clamp(least, most);
+            *pause
         };
-        let factor = if cause == Cause::Cut { CUT_FACTOR } else { 2 };
-        *pause = pause.saturating_mul(factor).clamp(least, most);
-        hold.probe_at = now.saturating_add(*pause);
+        let pause = match cause {
+            Cause::KeysPending => double(&mut hold.key_pause, KEY_PAUSES),
+            Cause::Refused(Expired | NotYetValid) if self.is_clock_wrong => {
+                double(&mut hold.pause, CLOCK_PAUSES)
+            }
+            Cause::Cut => {
+                hold.cuts = hold.cuts.saturating_add(1);
+                cut_pause(hold.cuts)
+            }
+            _ if is_long_denied => double(&mut hold.pause, [DENIED_PAUSE; 2]),
+            _ => double(&mut hold.pause, PAUSES),
+        };
+        (hold.held_at, hold.probe_at) = (now, now.saturating_add(pause));
         self.timer = soonest(self.timer, Some(hold.probe_at));
         hold.awaits_keys = cause == Cause::KeysPending;
         let is_new = !hold.awaits_keys && hold.cause.replace(cause) != Some(cause);
         self.by_queue.insert(queue, hold);
         is_new
+    }
+
+    /// Removes the hold of a queue, and returns it or a new one for `row`.
+    fn take(&mut self, now: Instant, queue: QueueId, row: u64) -> Hold {
+        let earlier = self.by_queue.remove(&queue);
+        let denied_since = earlier.as_ref().and_then(|hold| hold.denied_since);
+        let same = earlier.filter(|hold| hold.row == row);
+        same.unwrap_or_else(|| Hold::new(now, row, denied_since))
+    }
+
+    fn get(&self, queue: QueueId, row: u64) -> Option<&Hold> {
+        self.by_queue.get(&queue).filter(|hold| hold.row == row)
+    }
+
+    /// How often the row at which a queue is held was cut.
+    pub(super) fn cuts(&self, queue: QueueId) -> u8 {
+        self.by_queue.get(&queue).map_or(0, |hold| hold.cuts)
+    }
+
+    /// Counts a first cut of a row that this sender has not held yet. Returns whether it did.
+    pub(super) fn presume_cut(&mut self, now: Instant, queue: QueueId, row: u64) -> bool {
+        let is_new = self.get(queue, row).is_none();
+        if is_new {
+            self.adopt_cuts(now, (queue, row), 1);
+        }
+        is_new
+    }
+
+    /// Takes over the cuts that other senders have counted.
+    fn adopt_cuts(&mut self, now: Instant, (queue, row): (QueueId, u64), cuts: u8) {
+        let known = self.get(queue, row).map_or(0, |hold| hold.cuts);
+        if cuts > known {
+            let mut hold = self.take(now, queue, row);
+            let pause = cut_pause(if known == 0 { 1 } else { cuts });
+            (hold.cuts, hold.held_at, hold.probe_at) = (cuts, now, now.saturating_add(pause));
+            self.timer = soonest(self.timer, Some(hold.probe_at));
+            self.by_queue.insert(queue, hold);
+        }
     }
 
     pub(super) fn handle_new_link(&mut self, now: Instant) {
@@ -150,23 +200,22 @@ impl Holds {
     }
 
     /// Whether a cut row must wait for other topics. The first round finds those.
-    fn others_go_first(&self, now: Instant, is_busy: bool) -> bool {
-        let age = now.saturating_since(self.linked_at);
-        let await_keys = || self.by_queue.values().any(|hold| hold.awaits_keys);
+    fn others_go_first(&self, now: Instant, cut: &Hold, is_busy: bool) -> bool {
+        let age = now.saturating_since(self.linked_at.max(cut.held_at));
+        let await_keys = || (self.by_queue.values()).any(|hold| hold.awaits_keys && hold.cuts == 0);
         age < CUT_PAUSES[0] || age < HEAD_START && (is_busy || await_keys())
     }
 
     /// `is_busy` says whether the window has other topics.
     pub(super) fn check(&mut self, now: Now, queue: &Queue, is_busy: bool) -> Allowed {
+        self.adopt_cuts(now.mono, (queue.id, queue.rows.start), queue.cuts);
         let hold = self.by_queue.get(&queue.id);
         let probe_at = match hold.filter(|hold| hold.row == queue.rows.start) {
             _ if (1..=MAX_SILENCE_MS).contains(&queue.silent_until.since(now.wall)) => {
                 now.mono.saturating_add(PAUSES[1])
             }
             Some(hold) if hold.probe_at <= now.mono => match hold.cause {
-                Some(Cause::Cut)
-                    if !hold.awaits_keys && self.others_go_first(now.mono, is_busy) =>
-                {
+                _ if hold.cuts > 0 && self.others_go_first(now.mono, hold, is_busy) => {
                     now.mono.saturating_add(CUT_PAUSES[0])
                 }
                 None | Some(Cause::Cut) => return Allowed::OldestUntilSigned,
@@ -204,4 +253,10 @@ impl Holds {
     pub(super) fn handle_timeout(&mut self, now: Instant) -> bool {
         self.timer.take_if(|at| *at <= now).is_some()
     }
+}
+
+/// The pause after a row has been cut this often.
+fn cut_pause(cuts: u8) -> Duration {
+    let factor = CUT_FACTOR.saturating_pow(cuts.saturating_sub(1).into());
+    CUT_PAUSES[0].saturating_mul(factor).min(CUT_PAUSES[1])
 }

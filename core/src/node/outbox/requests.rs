@@ -27,6 +27,8 @@ pub struct Queue {
     pub rows: Range<u64>,
     /// From the last [`Held`].
     pub silent_until: WallMs,
+    /// From the last [`Held`]. A store that only one sender uses need not keep it.
+    pub cuts: u8,
 }
 
 /// A stored fact.
@@ -124,4 +126,6 @@ pub struct Held {
     pub cause: Cause,
     /// No sender may try the queue before this time.
     pub silent_until: WallMs,
+    /// How many links were lost while the oldest row was in transit. See [`Cause::Cut`].
+    pub cuts: u8,
 }

@@ -26,7 +26,8 @@ use core::task::Waker;
 use super::cause::Cause;
 use super::holds::{Allowed, Holds};
 use super::pace::{Pace, ROW_BYTES, Size};
-use super::requests::{Answer, Commit, Load, Queue, QueueId, Request};
+use super::requests::{Answer, Commit, Load, Queue, QueueId, Request, Row};
+use super::takeover::Takeover;
 use super::tallying::{Step, Tallying};
 use super::topic_window::TopicWindow;
 use crate::collections::btree::BTreeMap;
@@ -79,6 +80,7 @@ pub struct Sender {
     is_put_off: bool,
     holds: Holds,
     tallying: Tallying,
+    takeover: Takeover,
     commit: Commit,
     /// The rows that may be sent after `commit`.
     signed: Vec<(QueueId, u64)>,
@@ -89,6 +91,8 @@ pub struct Sender {
     /// Where the round through the queues continues.
     next_queue: Option<QueueId>,
     needs_round: bool,
+    /// Whether no round has ended since another sender could have had the lock.
+    is_first_round: bool,
     /// The held topics in the current round.
     passed_over: u32,
     paused_until: Option<Instant>,
@@ -111,6 +115,7 @@ impl Sender {
             is_put_off: false,
             holds: Holds::default(),
             tallying: Tallying::default(),
+            takeover: Takeover::default(),
             commit: Commit::default(),
             signed: Vec::new(),
             ready: VecDeque::new(),
@@ -118,6 +123,7 @@ impl Sender {
             load: None,
             next_queue: None,
             needs_round: true,
+            is_first_round: true,
             passed_over: 0,
             paused_until: None,
             has_link: false,
@@ -171,6 +177,7 @@ impl Sender {
             self.pace = Pace::new(now.mono);
         }
         self.pace.advance(now.mono);
+        self.takeover.drive(client, now);
         if take(&mut self.must_recall) || !self.has_link && !self.topics.is_empty() {
             client.recall_stored(now);
         }
@@ -239,7 +246,8 @@ impl Sender {
             };
             held.cause = held.cause.explained_by(client);
             let is_new = self.holds.insert(self.now.mono, queue, row, held.cause);
-            if is_new || held.silent_until > self.now.wall {
+            held.cuts = self.holds.cuts(queue);
+            if is_new || held.cause == Cause::Cut || held.silent_until > self.now.wall {
                 self.commit.held.push(held);
             }
         }
@@ -279,7 +287,7 @@ impl Sender {
 
     /// The request for the next tally, or else for further facts.
     fn fill_window(&mut self) -> Option<(Asked, Request)> {
-        while self.has_link && self.paused_until.is_none() {
+        while self.has_link && self.paused_until.is_none() && !self.takeover.is_waiting() {
             match self.tallying.step(self.topics.is_empty()) {
                 Step::LoadFacts => {
                     let from = self.continue_round()?;
@@ -315,7 +323,10 @@ impl Sender {
         match (self.asked.take(), answer) {
             (None, _) => {}
             (Some(Asked::Find(from)), Answer::Found(found)) => self.handle_found(from, found),
-            (Some(Asked::Find(_)), Answer::Locked) => self.pause(BUSY_PAUSE),
+            (Some(Asked::Find(_)), Answer::Locked) => {
+                self.takeover.handle_locked_out(self.now.mono);
+                self.pause(BUSY_PAUSE);
+            }
             (Some(Asked::Tally), Answer::Tallied(waiting)) => {
                 self.has_lock = true;
                 self.tallying.handle_tallied(waiting);
@@ -324,21 +335,12 @@ impl Sender {
                 self.tallying.handle_locked();
                 self.pause(BUSY_PAUSE);
             }
-            (Some(Asked::Load(queue)), Answer::Loaded(rows)) => {
-                let payloads = rows.iter().flatten().map(|row| row.payload.len());
-                let loaded = Size {
-                    rows: rows.len(),
-                    payload_bytes: payloads.sum(),
-                };
-                self.size = self.size.plus(loaded);
-                self.in_transit += loaded.wire_bytes();
-                self.topics.entry(queue).and_modify(|topic| topic.add(rows));
-            }
+            (Some(Asked::Load(queue)), Answer::Loaded(rows)) => self.handle_loaded(queue, rows),
             (Some(Asked::Commit), Answer::Done) => {
                 self.ready.extend(self.signed.drain(..));
                 self.max_rows = (self.max_rows + self.max_rows.div_ceil(32)).min(WINDOW_ROWS);
             }
-            (Some(Asked::Unlock), _) => self.has_lock = false,
+            (Some(Asked::Unlock), _) => (self.has_lock, self.is_first_round) = (false, true),
             // The disk has failed, and a commit may or may not have been applied. Only the store
             // knows, so the sender drops the window and loads it again.
             (Some(_), _) => {
@@ -358,8 +360,13 @@ impl Sender {
 
     fn handle_found(&mut self, from: QueueId, found: Option<Queue>) {
         self.has_lock = true;
+        self.takeover.handle_lock(found.is_some());
+        if self.takeover.is_waiting() {
+            return;
+        }
         self.next_queue = found.as_ref().and_then(|queue| queue.id.checked_add(1));
         let Some(queue) = found else {
+            self.is_first_round = false;
             let pause = HELD_PAUSE * take(&mut self.passed_over);
             self.paused_until = (pause >= BUSY_PAUSE).then(|| self.now.mono.saturating_add(pause));
             return self.holds.remove(from..);
@@ -401,6 +408,25 @@ impl Sender {
         }
     }
 
+    fn handle_loaded(&mut self, queue: QueueId, rows: Vec<Option<Row>>) {
+        // A process that dies within a long row cannot store the cut, but leaves its signature.
+        let topic = self.topics.get(&queue).filter(|_| self.is_first_round);
+        if let Some(row) = topic.and_then(|topic| topic.repeated_long_row(&rows))
+            && self.holds.presume_cut(self.now.mono, queue, row)
+        {
+            self.topics.remove(&queue);
+            return;
+        }
+        let payloads = rows.iter().flatten().map(|row| row.payload.len());
+        let loaded = Size {
+            rows: rows.len(),
+            payload_bytes: payloads.sum(),
+        };
+        self.size = self.size.plus(loaded);
+        self.in_transit += loaded.wire_bytes();
+        self.topics.entry(queue).and_modify(|topic| topic.add(rows));
+    }
+
     fn pause(&mut self, time: Duration) {
         self.paused_until = Some(self.now.mono.saturating_add(time));
         (self.next_queue, self.needs_round) = (None, true);
@@ -409,8 +435,10 @@ impl Sender {
     /// When the driver must next call [`drive`](Self::drive).
     pub fn poll_timeout(&self) -> Option<Instant> {
         let now = self.now.mono;
-        // Other publications may fill the client's window, and their answers wake nobody.
-        let retry = (!self.ready.is_empty()).then(|| now.saturating_add(BUSY_PAUSE));
+        // Other publications may fill the client's window, and their answers wake nobody. Nor
+        // does the answer to a probe.
+        let must_poll = !self.ready.is_empty() || self.takeover.is_waiting();
+        let retry = must_poll.then(|| now.saturating_add(BUSY_PAUSE));
         soonest(soonest(retry, self.paused_until), self.holds.poll_timeout())
     }
 }

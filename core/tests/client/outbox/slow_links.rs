@@ -1,5 +1,7 @@
 //! An outbox on a slow, distant or metered link, with a real station and a reader.
 
+use std::task::Waker;
+
 use tidings::code::DiagnosticCode;
 use tidings::code::PublishRefusal::NotYetValid;
 use tidings::outbox::{Cause, Sender, Unsendable};
@@ -190,4 +192,78 @@ fn readings_overtake_a_photo_that_no_link_lasts_for_and_its_attempts_become_rare
     assert!(attempts.len() <= 8, "{attempts:?}");
     outbox.run_for(1200);
     assert!(outbox.rows.is_empty() && outbox.set_aside.is_empty());
+}
+
+/// A photo has been in transit for 20 s, and a reading waits behind it.
+fn within_a_photo() -> Outbox {
+    let mut outbox = throttled(1, 250_000, 50_000);
+    outbox.run_for(1);
+    store_on_other_topic(&mut outbox);
+    outbox.run_for(19);
+    assert!(!outbox.other_rows.is_empty());
+    outbox
+}
+
+#[track_caller]
+fn assert_reading_overtakes_photo(mut outbox: Outbox) {
+    outbox.run_for(10);
+    assert!(outbox.other_rows.is_empty() && !outbox.rows.is_empty());
+    outbox.run_for(60);
+    assert!(outbox.rows.is_empty());
+}
+
+#[test]
+fn readings_overtake_a_photo_that_another_process_was_sending() {
+    for link_age in [0, 60] {
+        let mut outbox = within_a_photo();
+        outbox.net.cut(0, 0);
+        outbox.sender.close();
+        outbox.run_for(5);
+        // The other process has its link, but has had no turn yet.
+        outbox.sender = Sender::new(outbox.net.now());
+        let now = outbox.net.now();
+        outbox.sender.drive(outbox.net.at(0), now, Waker::noop());
+        outbox.net.run_for(secs(link_age));
+        assert_reading_overtakes_photo(outbox);
+    }
+}
+
+#[test]
+fn readings_overtake_a_photo_whose_process_has_died_within_it() {
+    let mut outbox = throttled(1, 250_000, 50_000);
+    outbox.net.run_for(secs(30));
+    outbox.signatures = within_a_photo().signatures;
+    store_on_other_topic(&mut outbox);
+    assert_reading_overtakes_photo(outbox);
+}
+
+#[test]
+fn the_pauses_of_a_cut_photo_grow_across_processes() {
+    let mut outbox = throttled(1, 250_000, 50_000);
+    for _ in 0..4 {
+        outbox.sender = Sender::new(outbox.net.now());
+        outbox.run_for(20);
+        outbox.net.cut(0, 0);
+        outbox.run_for(1);
+    }
+    assert_eq!(outbox.loads_within(120), 0);
+    outbox.run_for(60);
+    assert!(outbox.rows.is_empty());
+}
+
+#[test]
+fn a_process_whose_link_is_silent_leaves_the_lock_to_others_until_its_station_answers() {
+    for one_way in [0, 4] {
+        let (mut outbox, _) = with_reader(1, StationLimits::default());
+        outbox.is_locked_out = true;
+        outbox.run_for(10);
+        outbox.net.delay(0, 0, secs(one_way));
+        outbox.is_locked_out = false;
+        for _ in 0..2 * one_way {
+            outbox.run_for(1);
+            assert!(!outbox.has_lock && outbox.loads.is_empty());
+        }
+        outbox.run_for(2 * one_way + 2);
+        assert!(outbox.rows.is_empty());
+    }
 }

@@ -168,6 +168,7 @@ fn find(window: &Window, now: Now, from: QueueId) -> Option<Queue> {
         topic: first.record.topic.clone(),
         rows: start..start + 1 + records.count() as u64,
         silent_until: now.wall.saturating_add(silence.as_millis() as u64),
+        cuts: 0,
     })
 }
 

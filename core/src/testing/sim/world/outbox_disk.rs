@@ -16,6 +16,7 @@ struct Stored {
     first: u64,
     rows: VecDeque<Row>,
     silent_until: Option<WallMs>,
+    cuts: u8,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -124,6 +125,7 @@ impl OutboxDisk {
             topic: queue.topic.clone(),
             rows: queue.first..queue.first + queue.rows.len() as u64,
             silent_until: queue.silent_until.unwrap_or(WallMs::new(0)),
+            cuts: queue.cuts,
         })
     }
 
@@ -186,10 +188,11 @@ fn apply(state: &mut State, change: &Change) {
                 });
             }
         }
-        (queue.first, queue.silent_until) = (*end, None);
+        (queue.first, queue.silent_until, queue.cuts) = (*end, None, 0);
     }
     for held in &commit.held {
-        queues.entry(held.queue).or_default().silent_until = Some(held.silent_until);
+        let queue = queues.entry(held.queue).or_default();
+        (queue.silent_until, queue.cuts) = (Some(held.silent_until), held.cuts);
     }
     let is_waiting = queues.get(&TALLIES).is_some_and(|it| !it.rows.is_empty());
     if let Some(book) = &mut state.book

@@ -106,7 +106,7 @@ impl<'a> Changes<'a> {
             return Ok(());
         }
         queue.rows.start = end;
-        (queue.silent_until, queue.cause) = (WallMs::new(0), String::new());
+        (queue.silent_until, queue.cause, queue.cuts) = (WallMs::new(0), String::new(), 0);
         self.totals.removed += end - start;
         if let Some(queue) = self.queues.get(&id)
             && self.totals.tally_every > 0

@@ -137,6 +137,8 @@ pub(super) struct QueueRow {
     pub(super) silent_until: WallMs,
     /// Why the oldest fact was not accepted. It is empty before the first attempt.
     pub(super) cause: String,
+    /// How many links were lost within the oldest fact (1 byte). If none, the row ends before it.
+    pub(super) cuts: u8,
 }
 
 impl QueueRow {
@@ -151,6 +153,7 @@ impl QueueRow {
             seq: 0,
             silent_until: WallMs::new(0),
             cause: String::new(),
+            cuts: 0,
         }
     }
 
@@ -165,6 +168,7 @@ impl QueueRow {
             topic: self.topic,
             rows: self.rows,
             silent_until: self.silent_until,
+            cuts: self.cuts,
         }
     }
 
@@ -178,6 +182,9 @@ impl QueueRow {
             }
             body.put_u64(self.silent_until.as_millis());
             put_topic(body, &self.cause);
+            if self.cuts > 0 {
+                body.put_u8(self.cuts);
+            }
         })
     }
 
@@ -191,6 +198,7 @@ impl QueueRow {
             seq: take_count(&mut body)?,
             silent_until: WallMs::new(body.try_get_u64().ok()?),
             cause: take_text(&mut body)?,
+            cuts: body.try_get_u8().unwrap_or(0),
         })
     }
 }

@@ -150,6 +150,7 @@ fn write(rows: &Rows, commit: &Commit, values: &[Vec<u8>], deletes: bool) -> Res
         let queue = changes.queue(held.queue)?;
         if queue.topic == held.topic && !queue.rows.is_empty() {
             (queue.silent_until, queue.cause) = (held.silent_until, held.cause.to_string());
+            queue.cuts = held.cuts;
         }
     }
     if changes.totals.books > 0 {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use tempfile::TempDir;
-use tidings::outbox::{Commit, Fact, Load, Row, SetAside, Signature, Unsendable};
+use tidings::outbox::{Commit, Fact, Held, Load, Row, SetAside, Signature, Unsendable};
 use tidings::{NodeId, RealmId, Seed, WallMs};
 
 use super::folder::Opened;
@@ -477,4 +477,32 @@ fn a_count_that_would_overflow_is_damage() {
     drop(opened);
     let error = open(folder.path()).unwrap_err().to_string();
     assert!(error.contains("its header is invalid"), "{error}");
+}
+
+#[test]
+fn the_cuts_of_a_fact_reach_other_connections_and_leave_with_it() {
+    let folder = folder();
+    let mut store = open(folder.path()).unwrap().store;
+    append(&mut store, "demo/a", b"photo", 1);
+    append(&mut store, "demo/a", b"next", 1);
+    let other = open(folder.path()).unwrap().store;
+    let queue = other.find(0).unwrap().unwrap();
+    assert_eq!(queue.cuts, 0);
+
+    let mut commit = Commit::default();
+    commit.held.push(Held {
+        queue: queue.id,
+        topic: queue.topic,
+        cause: tidings::outbox::Cause::Cut,
+        silent_until: WallMs::new(0),
+        cuts: 3,
+    });
+    store.commit(&commit).unwrap();
+    append(&mut store, "demo/a", b"last", 1);
+    assert_eq!(other.find(0).unwrap().unwrap().cuts, 3);
+
+    let mut commit = Commit::default();
+    commit.removed.insert(queue.id, queue.rows.start + 1);
+    store.commit(&commit).unwrap();
+    assert_eq!(other.find(0).unwrap().unwrap().cuts, 0);
 }
