@@ -8,6 +8,7 @@ use data_encoding::BASE64URL_NOPAD;
 use nkeys::KeyPair;
 use serde_json::{Value, json};
 
+use crate::backbone::headers::spoil;
 use crate::backbone::nats::Nats;
 use crate::backbone::settings::{SECRET, config, fails_at};
 use crate::backbone::watched::Watched;
@@ -81,6 +82,66 @@ fn an_nkey_logs_in() {
     fails_at(&nats.url(), &[&flag], "refused the login");
     set_secret(&flag, &user.seed().unwrap());
     assert_eq!(publish(&nats.station(&[&flag]), &[], "hello").0, 0);
+}
+
+#[test]
+fn an_nkey_file_may_hold_other_lines_beside_the_seed() {
+    let user = KeyPair::new_user();
+    let (seed, public) = (user.seed().unwrap(), user.public_key());
+    let Some(nats) = Nats::start(&format!("authorization {{ users: [{{ nkey: {public} }}] }}"))
+    else {
+        return;
+    };
+    let flag = config("nkey_file = 'right'");
+    for text in [
+        format!("{seed}\n{public}\n"),
+        format!("# SUMMER\r\nSUMMER\r\n{public}\r\n  {seed} \r\n"),
+        format!("-----BEGIN USER NKEY SEED-----\n{seed}\n------END USER NKEY SEED------\n"),
+    ] {
+        set_secret(&flag, &text);
+        assert_eq!(publish(&nats.station(&[&flag]), &[], "hello").0, 0);
+    }
+}
+
+#[test]
+fn a_login_file_without_a_seed_is_named_and_not_quoted() {
+    let user = KeyPair::new_user();
+    let cut = &user.seed().unwrap()[..50];
+    for key in ["nkey_file", "creds_file"] {
+        let flag = config(&format!("servers = ['127.0.0.1:1']\n{key} = 'right'"));
+        for text in [&user.public_key(), cut, SECRET] {
+            set_secret(&flag, text);
+            let check = run(&["config", "check", flag.trim_start_matches("--config=")]);
+            let log = stderr(&check);
+            assert!(!check.status.success(), "{key}");
+            assert!(log.contains("NKey seed") && !log.contains(text), "{log}");
+            fails_at("nats://127.0.0.1:1", &[&flag], "NKey seed");
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_login_reads_past_a_malformed_header() {
+    let user = KeyPair::new_user();
+    let nkey = format!("users: [{{ nkey: {} }}]", user.public_key());
+    let (token, password) = (format!("token: {SECRET}"), format!("user: me, password: {SECRET}"));
+    for (login, key, secret) in [
+        (nkey, "nkey_file", user.seed().unwrap()),
+        (token, "token_file", SECRET.into()),
+        (password, "user = 'me'\npassword_file", SECRET.into()),
+    ] {
+        let Some(mut nats) = Nats::start("#login") else {
+            return;
+        };
+        let warning = spoil(&nats);
+        nats.reconfigure("#login", &format!("authorization {{ {login} }}"));
+        let flag = config(&format!("{key} = 'right'"));
+        set_secret(&flag, &secret);
+        let station = Watched::start(&nats.url(), &[&flag]);
+        station.logs(&warning);
+        assert_eq!(publish(&station, &["--wait=100s"], "hello").0, 0);
+    }
 }
 
 fn jwt(issuer: &KeyPair, subject: &KeyPair, kind: &str, mut claims: Value) -> String {

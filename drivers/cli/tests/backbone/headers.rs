@@ -11,7 +11,7 @@ use crate::backbone::watched::Watched;
 use crate::common::{Station, numbers};
 use crate::daily_use::site::Site;
 
-const NO_COLON: &[u8] = b"NATS/1.0\r\nno colon\r\n\r\n";
+pub(crate) const NO_COLON: &[u8] = b"NATS/1.0\r\nno colon\r\n\r\n";
 /// One header for each reason for which the client refuses one.
 const MALFORMED: [&[u8]; 6] = [
     NO_COLON,
@@ -23,10 +23,10 @@ const MALFORMED: [&[u8]; 6] = [
 ];
 
 /// A client that sends any bytes as a header, which async-nats would not do.
-struct OtherClient(BufReader<TcpStream>);
+pub(crate) struct OtherClient(BufReader<TcpStream>);
 
 impl OtherClient {
-    fn connect(nats: &Nats) -> Self {
+    pub(crate) fn connect(nats: &Nats) -> Self {
         let mut stream = TcpStream::connect(nats.address()).unwrap();
         let greeting = "CONNECT {\"headers\":true,\"verbose\":false}\r\nSUB stored 1\r\n";
         stream.write_all(greeting.as_bytes()).unwrap();
@@ -34,10 +34,10 @@ impl OtherClient {
     }
 
     /// Returns the number under which NATS has stored the message.
-    fn store(&mut self, subject: &str, header: &[u8]) -> u64 {
-        let (header_len, len) = (header.len(), header.len() + "junk".len());
+    pub(crate) fn store(&mut self, subject: &str, header: &[u8], payload: &[u8]) -> u64 {
+        let (header_len, len) = (header.len(), header.len() + payload.len());
         let line = format!("PONG\r\nHPUB {subject} stored {header_len} {len}\r\n");
-        let message = [line.as_bytes(), header, b"junk\r\n"].concat();
+        let message = [line.as_bytes(), header, payload, b"\r\n"].concat();
         self.0.get_mut().write_all(&message).unwrap();
         let mut lines = (&mut self.0).lines().map(Result::unwrap);
         let answer = lines.find(|line| line.starts_with('{')).unwrap();
@@ -45,13 +45,17 @@ impl OtherClient {
         answer["seq"].as_u64().unwrap()
     }
 
-    fn store_in_log(&mut self, header: &[u8]) -> u64 {
-        self.store(&format!("tidings.default.log.{}", realm()), header)
+    pub(crate) fn store_in_log(&mut self, header: &[u8]) -> u64 {
+        self.store(&log_subject(), header, b"junk")
     }
 }
 
+pub(crate) fn log_subject() -> String {
+    format!("tidings.default.log.{}", realm())
+}
+
 /// The realm's whole history. Junk causes a gap, as it does without headers.
-fn replay(site: &Site, station: &Station) -> String {
+pub(crate) fn replay(site: &Site, station: &Station) -> String {
     let line = "sub demo/a --from open --since start --until-now --station";
     let replay = site.start(&format!("{line} {}", station.address));
     replay.exits(1).logged("gap").out()
@@ -90,7 +94,7 @@ async fn no_malformed_header_stops_a_start_a_replay_a_backup_or_an_upload() {
         let lines = numbers(100 * round, 100 * (round + 1));
         site.publish("--wait 100s", lines).exits(0);
         other.store_in_log(header);
-        other.store(&records, header);
+        other.store(&records, header, b"junk");
     }
     let all = numbers(0, 100 * MALFORMED.len() as u64);
     site.station = nats.station(&["--keep=demo"]);
@@ -129,4 +133,11 @@ fn a_realm_works_while_malformed_headers_keep_coming() {
     assert_eq!(replay(&site, &site.station), numbers(0, 200));
     drop(running);
     writer.join().unwrap();
+}
+
+/// Leaves a stream that ends with a malformed header, and returns the start of its log line.
+pub(crate) fn spoil(nats: &Nats) -> String {
+    drop(nats.station(&[]));
+    let number = OtherClient::connect(nats).store_in_log(NO_COLON);
+    format!("skipping the headers of message {number} ")
 }

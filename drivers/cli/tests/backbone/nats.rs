@@ -134,8 +134,19 @@ impl Nats {
     pub(crate) fn reload(&self, from: &str, to: &str) {
         edit_configuration(&self.folder, from, to);
         self.signal("-HUP");
-        let log = || fs::read_to_string(self.folder.join("log")).unwrap();
-        wait_until(|| log().contains("Reloaded server configuration"));
+        wait_until(|| self.log().contains("Reloaded server configuration"));
+    }
+
+    /// What the server has logged since its last start.
+    pub(crate) fn log(&self) -> String {
+        fs::read_to_string(self.folder.join("log")).unwrap()
+    }
+
+    /// The 9 of the version 2.9.10.
+    pub(crate) fn minor_version(&self) -> u32 {
+        let log = self.log();
+        let (_, version) = log.split_once("Version:").unwrap();
+        version.split('.').nth(1).unwrap().parse().unwrap()
     }
 
     pub(crate) fn stop(&mut self) {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::backbone::headers::spoil;
 use crate::backbone::nats::{Nats, program};
 use crate::backbone::settings::{SECRET, config, fails_at};
 use crate::backbone::watched::Watched;
@@ -18,6 +19,7 @@ use crate::common::{TIMEOUT, folder, publish, wait_until};
 
 const BY_ADDRESS: &str = "IP:127.0.0.1";
 const PASSWORD: &str = "user = 'me'\npassword_file = 'right'";
+const FIRST: &str = "handshake_first: true";
 const NO_FAILOVER: &str = "cannot fail over";
 
 /// A self-signed certificate and its key.
@@ -76,9 +78,8 @@ fn cluster(names: &str) -> Option<(Vec<Nats>, Certificate, bool)> {
     let servers = Nats::cluster_with(&certificate.server(""))?;
     let info = || greeting(&TcpStream::connect(servers[0].address()).unwrap()).unwrap();
     wait_until(|| info()["connect_urls"].as_array().map(Vec::len) == Some(3));
-    let version = info()["version"].as_str().unwrap().to_owned();
-    let minor: u32 = version.split('.').nth(1).unwrap().parse().unwrap();
-    Some((servers, certificate, minor >= 12))
+    let announces_in_tls = servers[0].minor_version() >= 12;
+    Some((servers, certificate, announces_in_tls))
 }
 
 #[track_caller]
@@ -126,6 +127,72 @@ fn a_running_station_names_a_certificate_that_keeps_it_from_reconnecting() {
         nats.reconfigure(&wrong.server(""), &right.server(""));
         assert_serves(&station);
         wait_until(|| station.is_healthy());
+    }
+}
+
+/// Starts a server whose line `#first` can become [`FIRST`]. Only 2.10 and later know that key.
+fn server_that_can_handshake_first() -> Option<(Nats, Certificate)> {
+    let certificate = Certificate::new(BY_ADDRESS)?;
+    let login = format!("authorization {{ user: me, password: {SECRET}, timeout: 60 }}");
+    let nats = Nats::start(&format!("{login}\n{}", certificate.server("#first\n")))?;
+    (nats.minor_version() >= 10).then_some((nats, certificate))
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_station_with_tls_joins_and_rejoins_a_server_that_handshakes_first() {
+    let Some((mut nats, certificate)) = server_that_can_handshake_first() else {
+        return;
+    };
+    nats.reconfigure("#first", FIRST);
+    let flag = certificate.trusted(PASSWORD);
+    // Nothing listens on the second address.
+    let station = Watched::start(&format!("{},127.0.0.1:1", nats.url()), &[&flag]);
+    assert_serves(&station);
+    nats.restart(|_| ());
+    assert_serves(&station);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_station_names_what_keeps_it_from_a_server_that_handshakes_first() {
+    let Some((mut nats, certificate)) = server_that_can_handshake_first() else {
+        return;
+    };
+    let running = Watched::start(&nats.url(), &[&certificate.trusted(PASSWORD)]);
+    nats.reconfigure("#first", FIRST);
+    let plain = Watched::spawn(&nats.url(), &[&config(PASSWORD)]);
+    plain.logs("handshake_first needs a tls:// address");
+    running.complains("has changed its handshake_first; restart the station");
+    assert!(!(plain.log() + &running.log()).contains(SECRET));
+
+    let other = Certificate::new(BY_ADDRESS).unwrap();
+    fails_at(&nats.url(), &[&other.trusted(PASSWORD)], "TLS to NATS failed");
+    let wrong = certificate.trusted(&PASSWORD.replace("right", "wrong"));
+    fails_at(&nats.url(), &[&wrong], "refused the login");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_station_with_tls_reads_past_a_malformed_header() {
+    let Some(certificate) = Certificate::new(BY_ADDRESS) else {
+        return;
+    };
+    let Certificate { file, key } = &certificate;
+    let flag = certificate.trusted(&format!("tls_cert = {file:?}\ntls_key = {key:?}"));
+    for order in ["", FIRST] {
+        let Some(mut nats) = Nats::start("#tls") else {
+            return;
+        };
+        if order == FIRST && nats.minor_version() < 10 {
+            return;
+        }
+        let warning = spoil(&nats);
+        let more = format!("ca_file: {file:?}, verify: true\n{order}");
+        nats.reconfigure("#tls", &certificate.server(&more));
+        let station = Watched::start(&nats.url(), &[&flag]);
+        station.logs(&warning);
+        assert_serves(&station);
     }
 }
 
