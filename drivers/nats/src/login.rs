@@ -11,6 +11,8 @@ use serde_json::Value;
 
 use crate::BackboneError;
 
+const SEED_LEN: usize = 58;
+
 pub(crate) const NEEDS_TLS: BackboneError = BackboneError::Setting(
     "a password, a token or a bearer JWT needs TLS beyond loopback; write the NATS addresses as tls://HOST:PORT, or log in with an NKey",
 );
@@ -31,7 +33,8 @@ pub enum Credentials {
     },
     /// An authentication token.
     Token(String),
-    /// The seed of a user's NKey.
+    /// The seed of a user's NKey, alone on its line. Other lines, such as the public key, are
+    /// ignored.
     NKey(String),
     /// The text of a `.creds` file, with a user's JWT and NKey seed.
     Jwt(String),
@@ -76,8 +79,10 @@ impl Login {
                 (auth.username, auth.password) = (Some(user), Some(password));
             }
             Credentials::Token(token) => auth.token = Some(token),
-            Credentials::NKey(seed) => {
-                let key = KeyPair::from_seed(&seed).or(Err(BackboneError::NotAuthorized))?;
+            Credentials::NKey(text) => {
+                let key = find_seed(&text).ok_or(BackboneError::Setting(
+                    "the login has no NKey seed; give it the line of 58 characters that begins with SU",
+                ))?;
                 (auth.nkey, auth.signature) = (Some(key.public_key()), key.sign(nonce).ok());
             }
             Credentials::Jwt(text) => {
@@ -105,8 +110,7 @@ fn is_bearer(jwt: &str) -> bool {
     claims.pointer("/nats/bearer_token") == Some(&Value::Bool(true))
 }
 
-/// The JWT and the seed each stand alone between two lines of dashes. async-nats keeps its parser
-/// private.
+/// The JWT stands alone between two lines of dashes. async-nats keeps its parser private.
 fn parse_creds(text: &str) -> Option<(&str, KeyPair)> {
     let lines: Vec<_> = text.lines().map(str::trim).collect();
     let is_value = |line: &str| !line.is_empty() && !line.contains(' ');
@@ -114,5 +118,11 @@ fn parse_creds(text: &str) -> Option<(&str, KeyPair)> {
         let is_framed = lines[0].starts_with("---") && lines[2].starts_with("---");
         (is_framed && is_value(lines[1])).then_some(lines[1])
     });
-    Some((values.next()?, KeyPair::from_seed(values.next()?).ok()?))
+    Some((values.next()?, find_seed(text)?))
+}
+
+/// The key of the first line that is a seed. NATS's tools write the public key or comments beside it.
+fn find_seed(text: &str) -> Option<KeyPair> {
+    let mut lines = text.lines().map(str::trim);
+    lines.find_map(|line| (line.len() == SEED_LEN).then(|| KeyPair::from_seed(line).ok())?)
 }

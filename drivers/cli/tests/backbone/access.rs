@@ -88,8 +88,9 @@ fn an_nkey_logs_in() {
 fn an_nkey_file_may_hold_other_lines_beside_the_seed() {
     let user = KeyPair::new_user();
     let (seed, public) = (user.seed().unwrap(), user.public_key());
-    let Some(nats) = Nats::start(&format!("authorization {{ users: [{{ nkey: {public} }}] }}"))
-    else {
+    let Some(nats) = Nats::start(&format!(
+        "authorization {{ users: [{{ nkey: {public} }}] }}"
+    )) else {
         return;
     };
     let flag = config("nkey_file = 'right'");
@@ -125,7 +126,10 @@ fn a_login_file_without_a_seed_is_named_and_not_quoted() {
 fn every_login_reads_past_a_malformed_header() {
     let user = KeyPair::new_user();
     let nkey = format!("users: [{{ nkey: {} }}]", user.public_key());
-    let (token, password) = (format!("token: {SECRET}"), format!("user: me, password: {SECRET}"));
+    let (token, password) = (
+        format!("token: {SECRET}"),
+        format!("user: me, password: {SECRET}"),
+    );
     for (login, key, secret) in [
         (nkey, "nkey_file", user.seed().unwrap()),
         (token, "token_file", SECRET.into()),

@@ -135,9 +135,11 @@ fn a_realm_works_while_malformed_headers_keep_coming() {
     writer.join().unwrap();
 }
 
-/// Leaves a stream that ends with a malformed header, and returns the start of its log line.
+/// Stores a malformed header among the records, which every starting station reads. Returns a part
+/// of the station's warning.
 pub(crate) fn spoil(nats: &Nats) -> String {
     drop(nats.station(&[]));
-    let number = OtherClient::connect(nats).store_in_log(NO_COLON);
+    let number =
+        OtherClient::connect(nats).store("tidings.default.records.long", NO_COLON, b"junk");
     format!("skipping the headers of message {number} ")
 }

@@ -172,7 +172,9 @@ fn a_backup_through_a_leaf_node_is_whole_if_long_facts_begin_and_end_the_stream(
 
     let copy = linked.copy(&site);
     let line = "sub demo/a --from open --since start --until-now --station";
-    let replay = site.start(&format!("{line} {}", copy.address)).awaits("bbb");
+    let replay = site
+        .start(&format!("{line} {}", copy.address))
+        .awaits("bbb");
     wait_until(|| replay.out().len() >= lines.len());
     assert!(replay.out() == lines);
     linked.assert_never_cut();
@@ -187,7 +189,10 @@ async fn long_messages_with_malformed_headers_hide_no_fact_behind_a_leaf_node() 
     let (mut site, mut other) = (Site::new(), OtherClient::connect(&linked.hub));
     site.station = linked.hub.station(&["--keep=demo"]);
     let records = linked.hub.config(LONG_RECORDS).await.subjects.remove(0);
-    let (lines, longest) = (["a", "b"].map(long_line), vec![0; (1 << 20) - NO_COLON.len()]);
+    let (lines, longest) = (
+        ["a", "b"].map(long_line),
+        vec![0; (1 << 20) - NO_COLON.len()],
+    );
     for line in &lines {
         other.store_in_log(NO_COLON);
         site.publish("--wait 100s", line).exits(0);

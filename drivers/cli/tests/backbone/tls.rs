@@ -167,7 +167,11 @@ fn a_station_names_what_keeps_it_from_a_server_that_handshakes_first() {
     assert!(!(plain.log() + &running.log()).contains(SECRET));
 
     let other = Certificate::new(BY_ADDRESS).unwrap();
-    fails_at(&nats.url(), &[&other.trusted(PASSWORD)], "TLS to NATS failed");
+    fails_at(
+        &nats.url(),
+        &[&other.trusted(PASSWORD)],
+        "TLS to NATS failed",
+    );
     let wrong = certificate.trusted(&PASSWORD.replace("right", "wrong"));
     fails_at(&nats.url(), &[&wrong], "refused the login");
 }
