@@ -336,7 +336,7 @@ impl Backbone {
             current,
         };
         tasks.spawn(records.run());
-        tasks.spawn(failover::check(self.connection, Arc::clone(&link)));
+        tasks.spawn(failover::check(Arc::clone(&link)));
         let requests = Requests {
             station,
             link,

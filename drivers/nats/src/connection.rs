@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use async_nats::{
-    AuthError, Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, ServerAddr,
+    AuthError, Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, ServerAddr, rustls,
 };
 
 use crate::BackboneError;
@@ -18,6 +18,7 @@ use crate::login::{Login, NEEDS_TLS};
 const PING_INTERVAL: Duration = Duration::from_secs(4);
 const RECONNECT_STEP: Duration = Duration::from_millis(100);
 const MAX_RECONNECT_STEPS: usize = 10;
+pub(crate) const CLIENT_NAME: &str = "tidings station";
 /// The most unread messages of one NATS subscription.
 pub(crate) const SUBSCRIPTION_CAPACITY: usize = 8192;
 
@@ -29,9 +30,36 @@ pub(crate) struct Connection {
     pub(crate) client_certificate: Option<(PathBuf, PathBuf)>,
     /// Whether the address of a server that was left out has asked for TLS.
     pub(crate) inherits_tls: bool,
+    /// Whether TLS begins before the server's greeting, as its `handshake_first` demands.
+    pub(crate) tls_first: bool,
 }
 
 impl Connection {
+    /// Makes an `attempt` with these settings. If TLS is required and no server answers, this makes
+    /// another with the opposite `tls_first`, because a server does not say which order it expects.
+    pub(crate) async fn in_either_order<T, F>(
+        &self,
+        attempt: impl Fn(Self) -> F,
+    ) -> Result<T, BackboneError>
+    where
+        F: Future<Output = Result<T, BackboneError>>,
+    {
+        let is_unanswered =
+            |result: &Result<T, _>| matches!(result, Err(BackboneError::Unreachable { .. }));
+        let first = attempt(self.clone()).await;
+        if !is_unanswered(&first) || !self.requires_tls() {
+            return first;
+        }
+        let mut opposite = self.clone();
+        opposite.tls_first = !self.tls_first;
+        let second = attempt(opposite).await;
+        if is_unanswered(&second) {
+            first
+        } else {
+            second
+        }
+    }
+
     /// Tries each server once. The client then reconnects for as long as it lives.
     pub(crate) async fn connect(
         &self,
@@ -54,6 +82,7 @@ impl Connection {
             options = options.ignore_discovered_servers();
         }
         options = match self.requires_tls() {
+            true if self.tls_first => options.tls_first(),
             // The requirement also covers the servers that a cluster announces.
             true => options.require_tls(true),
             // A server may still require TLS, and those that it announces then need TLS too.
@@ -66,7 +95,7 @@ impl Connection {
             options = options.add_client_certificate(certificate, key);
         }
         options
-            .name("tidings station")
+            .name(CLIENT_NAME)
             // An announced server needs a certificate for its own address, as a listed one does.
             // By default, it would need one for the name of the server that has announced it.
             .verify_discovered_servers_by_ip()
@@ -96,7 +125,12 @@ impl Connection {
 
     /// Refuses a login that a listed server on another host would get in the clear. A server that
     /// demands TLS itself is no protection, because anybody on the path can forge its greeting.
+    ///
+    /// Also refuses malformed credentials.
     pub(crate) fn check(&self) -> Result<(), BackboneError> {
+        if let Some(login) = &self.login {
+            login.answer(&[], true)?;
+        }
         match self.reveals_login() && !self.servers.iter().all(is_loopback) {
             true => Err(NEEDS_TLS),
             false => Ok(()),
@@ -113,7 +147,7 @@ impl Connection {
         !self.requires_tls() && self.login.as_ref().is_some_and(Login::is_replayable)
     }
 
-    fn requires_tls(&self) -> bool {
+    pub(crate) fn requires_tls(&self) -> bool {
         self.inherits_tls
             || self.servers.iter().any(ServerAddr::tls_required)
             || self.root_certificates.is_some()
@@ -129,7 +163,7 @@ impl Connection {
 }
 
 /// Any other name may lead to another host at its next lookup.
-fn is_loopback(server: &ServerAddr) -> bool {
+pub(crate) fn is_loopback(server: &ServerAddr) -> bool {
     match server.host().parse::<IpAddr>() {
         Ok(address) => address.to_canonical().is_loopback(),
         Err(_) => server.host().eq_ignore_ascii_case("localhost"),
@@ -162,17 +196,26 @@ fn tls_error(text: &str) -> BackboneError {
 }
 
 fn describe(error: &ConnectError, connection: &Connection) -> BackboneError {
-    use ConnectErrorKind::{Authentication, AuthorizationViolation, Tls};
+    use ConnectErrorKind::{Authentication, AuthorizationViolation, TimedOut, Tls};
     let source = std::error::Error::source(error).unwrap_or(error);
     let cause = source.to_string().replace(char::is_control, " ");
     // A failed handshake arrives as an I/O error.
-    let is_tls = source
+    let handshake: Option<&rustls::Error> = source
         .downcast_ref()
         .and_then(std::io::Error::get_ref)
-        .is_some_and(|inner| inner.is::<async_nats::rustls::Error>());
+        .and_then(|inner| inner.downcast_ref());
+    let lacks_greeting = error.kind() == TimedOut || cause.starts_with("expected INFO");
     match error.kind() {
         Authentication | AuthorizationViolation => BackboneError::NotAuthorized,
-        kind if kind == Tls || is_tls => tls_error(&cause),
+        _ if connection.tls_first
+            && matches!(handshake, Some(rustls::Error::InvalidMessage(_))) =>
+        {
+            connection.unreachable("it greets before TLS".into())
+        }
+        kind if kind == Tls || handshake.is_some() => tls_error(&cause),
+        _ if lacks_greeting && !connection.requires_tls() => connection.unreachable(format!(
+            "{cause} (a server with handshake_first needs a tls:// address)"
+        )),
         _ => connection.unreachable(cause),
     }
 }

@@ -16,6 +16,7 @@ use crate::consumer::Consumer;
 use crate::fault::{Attempt, Fault};
 use crate::layout::Description;
 use crate::stream::{LONG_PAUSE, Stream};
+use crate::tail::last_readable;
 use crate::transfer::{Streams, TransferError, inspect};
 use crate::{policy, state};
 
@@ -107,7 +108,7 @@ impl Download {
     pub(crate) async fn begin(stream: Stream, info: &Info) -> Attempt<Self> {
         Ok(Self {
             removed: state::extent(&info.state).removed,
-            end: retry(|| stream.last_readable(&info.state)).await?,
+            end: retry(|| last_readable(&stream, &info.state)).await?,
             stream,
             consumer: None,
             previous: None,

@@ -16,7 +16,8 @@ use crate::link::Link;
 /// The most announced addresses that are tried. A server announces one for each interface.
 const MAX_PROBES: usize = 32;
 
-pub(crate) async fn check(connection: Connection, link: Arc<Link>) {
+pub(crate) async fn check(link: Arc<Link>) {
+    let connection = link.session().settings.clone();
     let [listed] = &connection.servers[..] else {
         return;
     };

@@ -195,7 +195,7 @@ pub(crate) fn date(entry: &Entry) -> Bytes {
 }
 
 /// The time that a message carries, if it was uploaded.
-pub(crate) fn original_time(message: &[u8]) -> Option<WallMs> {
+fn original_time(message: &[u8]) -> Option<WallMs> {
     let millis = message.strip_prefix(UPLOADED)?.first_chunk()?;
     Some(WallMs::new(u64::from_be_bytes(*millis)))
 }

@@ -57,7 +57,8 @@ impl Link {
             on_event: Arc::new(move |event| handle_event(&event, &state, &problems, &counted)),
         };
         let sessions = opener.start().await?;
-        let outages = outage::explain(connection.clone(), is_connected.clone(), health.clone());
+        let settings = sessions.borrow().settings.clone();
+        let outages = outage::explain(settings, is_connected.clone(), health.clone());
         tokio::spawn(outages);
         Ok(Arc::new(Self {
             health: health.clone(),

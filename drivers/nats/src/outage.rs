@@ -1,4 +1,4 @@
-//! Finds out whether TLS keeps a running station from reconnecting to NATS.
+//! Finds out whether TLS or a setting keeps a running station from reconnecting to NATS.
 //!
 //! async-nats reports most failed handshakes of a reconnection only as "IO error". A first
 //! connection returns the whole error, so this makes such connections during an outage, as a
@@ -17,6 +17,10 @@ use crate::{BackboneError, Health};
 /// A failover ends within this time.
 const FIRST_PROBE_AFTER: Duration = Duration::from_secs(1);
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+/// A client keeps the order of the handshake with which it began.
+const CHANGED_ORDER: BackboneError = BackboneError::Setting(
+    "NATS has changed its handshake_first; restart the station, or set that key to auto",
+);
 
 /// Keeps the problem `Source::Tls` up to date, until the sender of `is_connected` is dropped.
 pub(crate) async fn explain(
@@ -56,9 +60,15 @@ async fn probe(connection: &Connection, health: &Health) -> Infallible {
 async fn tls_failure(connection: &Connection) -> Option<BackboneError> {
     let mut failure = None;
     for server in &connection.servers {
-        match connection.only(server).connect(drop).await {
-            Ok(_) => return None,
-            Err(error @ BackboneError::Tls(_)) => failure = Some(error),
+        let attempt = |settings: Connection| async move {
+            settings.connect(drop).await.map(|_| settings.tls_first)
+        };
+        match connection.only(server).in_either_order(attempt).await {
+            Ok(tls_first) if tls_first == connection.tls_first => return None,
+            Ok(_) => failure = Some(CHANGED_ORDER),
+            Err(error @ (BackboneError::Tls(_) | BackboneError::Setting(_))) => {
+                failure = Some(error)
+            }
             Err(_) => {}
         }
     }

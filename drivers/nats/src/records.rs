@@ -28,6 +28,7 @@ use crate::fault::{Attempt, Fault};
 use crate::layout::SHORT_RECORD_AGE;
 use crate::others::{Others, restore};
 use crate::stream::Stream;
+use crate::tail::last_readable;
 use crate::terms::{Failed, TermStream, is_term};
 
 /// The interval at which the state of a stream is compared with what the station has read.
@@ -192,7 +193,7 @@ impl Records {
             records.cloned().collect()
         });
         let state = stream.state().await?;
-        let mut audit = Audit::new(held, &state, stream.last_readable(&state).await?);
+        let mut audit = Audit::new(held, &state, last_readable(stream, &state).await?);
         let mut consumer = stream.consumer(0).await?;
         let read = self.read_all(&mut audit, stream, &mut consumer).await?;
         let has_holes = audit.holes > 0;
@@ -294,8 +295,11 @@ impl Records {
             let has_shrunk = now.last_sequence < numbered
                 || now.deleted_count != state.deleted_count
                 || (1..now.first_sequence).contains(&checked);
-            end = stream.last_readable(&now).await?;
-            if has_shrunk || end < read || end > read && read == checked {
+            // If a newer message proves unreadable, the next audit finds the true end.
+            if now.last_sequence > numbered {
+                end = now.last_sequence;
+            }
+            if has_shrunk || end > read && read == checked {
                 break;
             }
         }

@@ -30,6 +30,8 @@ pub(crate) type Sessions = watch::Receiver<Arc<Session>>;
 pub(crate) struct Session {
     pub(crate) client: Client,
     pub(crate) jetstream: Context,
+    /// The settings of the client, with the order of the handshake that has worked.
+    pub(crate) settings: Connection,
     echo: Mutex<Echo>,
     /// The client's event handler owns the sender, and is dropped when the client's task ends.
     life: watch::Receiver<()>,
@@ -83,9 +85,12 @@ pub(crate) struct Opener {
 }
 
 impl Opener {
-    /// Opens the first session, for which it tries each server once.
-    pub(crate) async fn start(self) -> Result<Sessions, BackboneError> {
-        let (current, sessions) = watch::channel(self.open().await?);
+    /// Opens the first session, for which it tries each server once in each order of the handshake.
+    pub(crate) async fn start(mut self) -> Result<Sessions, BackboneError> {
+        let open = |settings| self.open(settings);
+        let first = self.connection.in_either_order(open).await?;
+        self.connection = first.settings.clone();
+        let (current, sessions) = watch::channel(first);
         tokio::spawn(async move {
             tokio::select! {
                 () = current.closed() => {}
@@ -110,7 +115,10 @@ impl Opener {
         loop {
             sleep(RENEWAL_PAUSE).await;
             // A client's first handshake runs in this task, which must survive a panic in it.
-            match AssertUnwindSafe(self.open()).catch_unwind().await {
+            match AssertUnwindSafe(self.open(self.connection.clone()))
+                .catch_unwind()
+                .await
+            {
                 Ok(Ok(session)) => return session,
                 Ok(Err(BackboneError::Unreachable { .. })) | Err(_) => {}
                 Ok(Err(error)) => {
@@ -122,18 +130,18 @@ impl Opener {
         }
     }
 
-    async fn open(&self) -> Result<Arc<Session>, BackboneError> {
+    async fn open(&self, settings: Connection) -> Result<Arc<Session>, BackboneError> {
         let (alive, life) = watch::channel(());
         let on_event = Arc::clone(&self.on_event);
         let handler = move |event| {
             let _owned = &alive;
             on_event(event);
         };
-        let client = self.connection.connect(handler).await?;
+        let client = settings.connect(handler).await?;
         let subject = Subject::from(client.new_inbox());
         let messages = client.subscribe(subject.clone()).await;
         let echo = Echo {
-            messages: messages.map_err(|error| self.connection.unreachable(error.to_string()))?,
+            messages: messages.map_err(|error| settings.unreachable(error.to_string()))?,
             subject,
             sent: 0,
         };
@@ -146,6 +154,7 @@ impl Opener {
         Ok(Arc::new(Session {
             client,
             jetstream,
+            settings,
             echo: Mutex::new(echo),
             life,
         }))

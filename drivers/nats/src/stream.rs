@@ -18,7 +18,6 @@ use tidings::{RunId, WallMs};
 use tokio::time::{Instant, sleep};
 
 use crate::api::{Api, retry};
-use crate::consumer::message::{self, Position};
 use crate::consumer::{self, Consumer};
 use crate::fault::{Attempt, Fault, Kind};
 use crate::health::Source;
@@ -156,11 +155,19 @@ impl Stream {
         )
     }
 
-    /// The time that a message carries, if it was uploaded.
-    pub(crate) async fn original_time(&self, sequence: u64) -> Attempt<Option<WallMs>> {
-        let message = message::get(&self.api, &self.name, Position::At(sequence)).await?;
-        let message = message.ok_or_else(|| Fault::transient("the message is missing"))?;
-        Ok(message.original_time)
+    /// The time of the entry with this number. An uploaded entry has its original time.
+    pub(crate) async fn time_of(&self, sequence: u64) -> Attempt<WallMs> {
+        let mut consumer = self.consumer(sequence).await?;
+        consumer.limit_pulls(1);
+        let entry = consumer.next(Duration::ZERO).await?;
+        consumer.close().await;
+        let entry = entry.filter(|entry| entry.sequence == sequence);
+        let entry = entry.ok_or_else(|| Fault::transient("the message is missing"))?;
+        Ok(entry.stored_at)
+    }
+
+    pub(crate) fn api(&self) -> &Api {
+        &self.api
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -250,20 +257,6 @@ impl Stream {
             }
             sleep(RETRY_PAUSE).await;
         }
-    }
-
-    /// The number of the last message in `state` that is neither deleted nor damaged, or else 0.
-    pub(crate) async fn last_readable(&self, state: &State) -> Attempt<u64> {
-        if state.messages == 0 {
-            return Ok(0);
-        }
-        for sequence in (state.first_sequence..=state.last_sequence).rev() {
-            let message = message::get(&self.api, &self.name, Position::At(sequence)).await?;
-            if message.is_some() {
-                return Ok(sequence);
-            }
-        }
-        Ok(0)
     }
 
     /// Tries once to append a message.

@@ -98,9 +98,10 @@ impl Watcher {
         Description::of(&info.config)?.upload?;
         let is_known = |(at, original): (_, Option<_>)| at == stored_at || original.is_none();
         if !self.oldest.is_some_and(is_known)
-            && let Ok(original) = self.stream.original_time(info.state.first_sequence).await
+            && let Ok(time) = self.stream.time_of(info.state.first_sequence).await
         {
-            self.oldest = Some((stored_at, original));
+            // Only an uploaded entry is older than its message.
+            self.oldest = Some((stored_at, (time < stored_at).then_some(time)));
         }
         self.oldest.and_then(|(_, original)| original)
     }
