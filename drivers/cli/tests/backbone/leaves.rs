@@ -158,9 +158,9 @@ fn a_long_fact_arrives_through_a_leaf_node_that_was_down_when_it_was_stored() {
     assert!(reader.out() == format!("first\n{lines}"));
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-fn a_backup_through_a_leaf_node_is_whole_if_long_facts_begin_and_end_the_stream() {
+async fn a_backup_through_a_leaf_node_is_whole_if_long_facts_begin_and_end_the_stream() {
     let Some(linked) = Linked::start() else {
         return;
     };
@@ -169,6 +169,13 @@ fn a_backup_through_a_leaf_node_is_whole_if_long_facts_begin_and_end_the_stream(
     let lines = long_line("a") + "short\n" + &long_line("b");
     site.publish("--wait 100s", &lines).exits(0);
     site.station.process.signal("-KILL");
+    // The station's empty entries precede the first fact.
+    let stream = linked.hub.jetstream().await.get_stream(log_stream()).await;
+    let (stream, mut first) = (stream.unwrap(), 1);
+    while stream.get_raw_message(first).await.unwrap().payload.len() < LONG {
+        first += 1;
+    }
+    stream.purge().sequence(first).await.unwrap();
 
     let copy = linked.copy(&site);
     let line = "sub demo/a --from open --since start --until-now --station";

@@ -161,7 +161,9 @@ async fn a_read_without_a_free_subscription_ends_in_a_gap() {
     let resume = leave_position(&nats).await;
     let (station, mut readers) = (Watched::start(&nats.url(), &[]), Vec::new());
     for number in 0..10 {
-        readers.push(subscribe(&station, request(&format!("demo/{number}"))).await);
+        // Only a worker costs the station a subscription in NATS.
+        let worker = request(&format!("demo/{number}")).worker();
+        readers.push(subscribe(&station, worker).await);
     }
     assert_read_fails(&station, resume, "max_subscriptions").await;
 }
