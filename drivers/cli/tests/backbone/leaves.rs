@@ -1,5 +1,7 @@
 //! Leaf nodes and JetStream domains.
 
+use std::time::{Duration, Instant};
+
 use tidings_faults::pipeline::reserve_port;
 use tokio::net::TcpSocket;
 
@@ -176,8 +178,13 @@ async fn a_backup_through_a_leaf_node_is_whole_if_long_facts_begin_and_end_the_s
         first += 1;
     }
     stream.purge().sequence(first).await.unwrap();
+    let stored = Instant::now();
+    tokio::time::sleep(Duration::from_secs(1)).await;
 
     let copy = linked.copy(&site);
+    // The first fact keeps its age, although NATS has stored it again a second later.
+    let least = stored.elapsed().as_millis() as u64 - 500;
+    assert!(copy.status()["kept"][0]["oldest_ms"].as_u64().unwrap() >= least);
     let line = "sub demo/a --from open --since start --until-now --station";
     let replay = site
         .start(&format!("{line} {}", copy.address))

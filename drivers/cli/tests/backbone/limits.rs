@@ -301,3 +301,25 @@ async fn a_backlog_on_a_slow_connection_is_no_outage() {
     assert_eq!(slow.counter("backbone_outages"), 0);
     assert!(slow.is_healthy());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn one_connection_is_enough_although_repeated_crashes_look_like_a_malformed_header() {
+    let Some(mut nats) = Nats::start("max_connections: 1") else {
+        return;
+    };
+    let station = Watched::start(&nats.url(), &[]);
+    let (mut reader, _) = read_three(&station).await;
+    for number in 3..5 {
+        nats.kill();
+        nats.restart(|_| ());
+        let line = format!("{number}\n");
+        assert_eq!(
+            crate::common::publish(&station, &["--wait=100s"], &line).0,
+            0
+        );
+    }
+    station.logs("check max_connections");
+    publish(&connect(&station).await, 9..10).await;
+    assert!(!read_until(&mut reader, "9").await.contains("gap"));
+}

@@ -75,10 +75,13 @@ impl Watched {
     }
 
     pub(crate) fn counter(&self, name: &str) -> u64 {
+        self.status()["counters"][name].as_u64().unwrap()
+    }
+
+    pub(crate) fn status(&self) -> serde_json::Value {
         let response = self.get("/status");
         let (_, body) = response.split_once("\r\n\r\n").unwrap();
-        let status: serde_json::Value = serde_json::from_str(body).unwrap();
-        status["counters"][name].as_u64().unwrap()
+        serde_json::from_str(body).unwrap()
     }
 
     pub(crate) fn get(&self, path: &str) -> String {
