@@ -1,8 +1,8 @@
 //! Reads a stream in order through an ephemeral pull consumer.
 //!
 //! A pull delivers each message as it was stored, so it fits through every link that took the
-//! message. The other ways to read do not: `STREAM.MSG.GET` answers in base64, and a direct get adds
-//! headers. Either answer can exceed `max_payload`, and a leaf node then cuts its link.
+//! message. The other ways to read do not: `STREAM.MSG.GET` answers in base64, and a direct get
+//! adds headers. Either answer can exceed `max_payload`, and a leaf node then cuts its link.
 //!
 //! The ordered consumers of async-nats replace themselves unnoticed, and continue after their last
 //! sequence number. That would hide a stream that was rolled back. This consumer fails instead.

@@ -121,7 +121,7 @@ fn parse_creds(text: &str) -> Option<(&str, KeyPair)> {
     Some((values.next()?, find_seed(text)?))
 }
 
-/// The key of the first line that is a seed. NATS's tools write the public key or comments beside it.
+/// The key of the first line that is a seed. NATS's tools write the public key beside it.
 fn find_seed(text: &str) -> Option<KeyPair> {
     let mut lines = text.lines().map(str::trim);
     lines.find_map(|line| (line.len() == SEED_LEN).then(|| KeyPair::from_seed(line).ok())?)

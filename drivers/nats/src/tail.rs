@@ -1,5 +1,5 @@
-//! Finds the last message of a stream that NATS can still deliver. The stream's state does not tell,
-//! because it counts damaged messages, and keeps the numbers of deleted ones.
+//! Finds the last message of a stream that NATS can still deliver. The stream's state does not
+//! tell, because it counts damaged messages, and keeps the numbers of deleted ones.
 
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! Decides whether the readers of a stream must keep its messages off the shared connection.
 //!
-//! NATS stores any bytes as headers, and async-nats drops its whole connection at one that it cannot
-//! parse, without naming the cause. A restart of NATS breaks one connection, but such a header
-//! breaks the next one too. So a second break makes the stream suspect for a while. If a reader then
-//! finds headers, which no station writes, the stream stays suspect.
+//! NATS stores any bytes as headers, and async-nats drops its whole connection at one that it
+//! cannot parse, without naming the cause. A restart of NATS breaks one connection, but such a
+//! header breaks the next one too. So a second break makes the stream suspect for a while. If a
+//! reader then finds headers, which no station writes, the stream stays suspect.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
