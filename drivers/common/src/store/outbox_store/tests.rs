@@ -498,7 +498,7 @@ fn the_cuts_of_a_fact_reach_other_connections_and_leave_with_it() {
         cuts: 3,
     });
     store.commit(&commit).unwrap();
-    append(&mut store, "demo/a", b"last", 1);
+    append(&mut store, "demo/a", b"last", 2);
     assert_eq!(other.find(0).unwrap().unwrap().cuts, 3);
 
     let mut commit = Commit::default();
