@@ -93,7 +93,8 @@
 //!
 //! `record-streams-v1/` holds the settings and the messages of the record streams of 0.1.3. NATS
 //! would remove them from its own files as they expire. `NODE` is a member and a delegate of
-//! `acme`, and `former.key` was revoked. `record-streams-v2/` holds the same from 0.1.4, with terms.
+//! `acme`, and `former.key` was revoked. `record-streams-v2/` holds the same from 0.1.4, with
+//! terms.
 //!
 //! `save-v1/` holds a log with 1 to 20, and the save that a failed upload of 0.1.6 has left after
 //! it deleted the stream. Only the save has the fact `later`.

@@ -62,7 +62,8 @@ pub struct Invitation {
 
 impl Invitation {
     /// Whether a text is JSON, and so neither an address, nor a path, nor TOML. That is also true
-    /// of a damaged invitation, or one within other text, so that [`parse`](Self::parse) can say so.
+    /// of a damaged invitation, or one within other text, so that [`parse`](Self::parse) can say
+    /// so.
     pub fn is_json(text: &str) -> bool {
         trimmed(text).starts_with('{') || has_format_field(text)
     }

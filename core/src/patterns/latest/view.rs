@@ -13,7 +13,8 @@
 //! the old one stays, and a jump of the wall clock starts another load.
 //!
 //! A station sends a gap with every load that has a value from before a *hole* in its log, as after
-//! a restore. The view reports each hole once, and that gap also stands for the topics that go back.
+//! a restore. The view reports each hole once, and that gap also stands for the topics that go
+//! back.
 //!
 //! After a move to another station, a value may be absent or older only because that station has
 //! yet to copy it from a peer. The load then waits for `COPY_PATIENCE`. If the copy may still be to

@@ -140,7 +140,10 @@ impl Wires {
         let count = bytes.len().min(CAPACITY - far.incoming_bytes);
         far.is_full |= count < bytes.len();
         if count > 0 {
-            let rate = self.rates.get(&far.owner).or(self.rates.get(&far.remote));
+            let rate = self
+                .rates
+                .get(&far.owner)
+                .or_else(|| self.rates.get(&far.remote));
             let first_sent = far.queue(self.time, &bytes[..count], rate.copied());
             let arrival = first_sent.saturating_add(far.delay);
             self.news.insert((arrival, socket.far_end()));

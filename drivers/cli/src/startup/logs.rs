@@ -89,7 +89,8 @@ fn open_one(
     Ok((store, retention))
 }
 
-/// Warns of a policy that the operator may not expect. `is_set` tells whether the settings chose it.
+/// Warns of a policy that the operator may not expect. `is_set` tells whether the settings chose
+/// it.
 fn log_policy(name: &str, retention: Retention, contents: &Contents, is_set: bool) {
     let refuses = retention.refuses_when_full;
     if !is_set && !contents.states_policy() && contents.extent.last > 0 {

@@ -81,7 +81,8 @@ impl Inbox {
             if let Route::Side(side) = &mut self.route {
                 self.pulled_on = None;
                 let (domain, info) = (link.domain.as_deref(), consumer.cached_info());
-                let api = domain.map_or("$JS.API".into(), |domain| format!("$JS.{domain}.API"));
+                let api =
+                    domain.map_or_else(|| "$JS.API".into(), |domain| format!("$JS.{domain}.API"));
                 let subject = format!("{api}.CONSUMER.MSG.NEXT.{}.{}", info.stream_name, info.name);
                 let body = serde_json::to_string(&pull).map_err(Fault::transient)?;
                 return side.request(&subject, &body).await;

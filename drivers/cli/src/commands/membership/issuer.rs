@@ -75,7 +75,7 @@ impl Issuer {
     /// Opens the key, and gives a realm's key its file of terms if it lacks one.
     pub(crate) fn open(file: &Path) -> Result<Self, Failure> {
         let issuer = Self::load(file)?;
-        // A failure must not block a revocation. Whatever needs the terms fails by itself.
+        // A failure must not block a revocation. A command that needs the terms fails later.
         if issuer.org().is_none()
             && !issuer.terms.exists()
             && let Err(failure) = issuer.begin_terms()
