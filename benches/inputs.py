@@ -5,7 +5,6 @@ times as long. It needs Linux and the tidings command, and exits with 1 if a tar
 """
 
 import os
-import resource
 import subprocess
 import sys
 import tempfile
@@ -29,25 +28,20 @@ NODE = "11" * 32
 class Run:
     seconds: float
     mib: float
-    output: str
 
 
 def run(command: list[str], words: str) -> Run:
     """Runs a command under a cap on memory and time. Its output must contain `words`."""
-
-    def cap() -> None:
-        resource.setrlimit(resource.RLIMIT_DATA, (2 << 30, 2 << 30))
-        resource.setrlimit(resource.RLIMIT_CPU, (60, 60))
-
+    capped = ["prlimit", f"--data={2 << 30}", "--cpu=60", *command]
     began = time.monotonic()
     pipe, merged = subprocess.PIPE, subprocess.STDOUT
-    with subprocess.Popen(command, stdout=pipe, stderr=merged, text=True, preexec_fn=cap) as child:
+    with subprocess.Popen(capped, stdout=pipe, stderr=merged, text=True) as child:
         assert child.stdout
         output = child.stdout.read()
         usage = os.wait4(child.pid, 0)[2]
     if words not in output:
         sys.exit(f"{' '.join(command)} did not say {words!r}:\n{output[:1000]}")
-    return Run(time.monotonic() - began, usage.ru_maxrss / 1024, output)
+    return Run(time.monotonic() - began, usage.ru_maxrss / 1024)
 
 
 @contextmanager
@@ -67,8 +61,7 @@ def file(start: str, part: str, count: int, end: str = "") -> str:
     """Writes in pieces, because a child's peak memory begins at that of this process."""
     with open("input", "w") as out:
         out.write(start)
-        for done in range(0, count, 10_000):
-            out.write(part * min(10_000, count - done))
+        out.writelines(part * min(10_000, count - done) for done in range(0, count, 10_000))
         out.write(end)
     return "input"
 
