@@ -6,6 +6,7 @@
 //! station has reported.
 
 use super::{Accepted, Advance, CarrierSlot, Continuity, ContinuityEvent, Resume, Skip};
+use crate::NodeId;
 use crate::base::time::Now;
 use crate::code::{GapReason, SkipReason};
 use crate::link::Peer;
@@ -33,8 +34,9 @@ impl<L> Accepted<L> {
 impl Skip {
     /// The frame's ages count from when it was sent, which is no earlier than `sent_after`.
     pub(crate) fn from_frame(now: Now, sent_after: Now, frame: &Skipped) -> Self {
-        let at_peer = frame.reason == SkipReason::PeerInterrupted
-            && !matches!(frame.peer, Some(LOST_ENTRIES | ANY_PEER));
+        // A pattern would compare an id byte by byte, which costs firmware much code.
+        let is_peer = |id: NodeId| id != LOST_ENTRIES && id != ANY_PEER;
+        let at_peer = frame.reason == SkipReason::PeerInterrupted && frame.peer.is_none_or(is_peer);
         Self {
             from: frame.from.saturating_add(age_ms(now, sent_after)),
             to: frame.to,
@@ -46,10 +48,10 @@ impl Skip {
     /// The reason that replaces `station_skipped` in the gap, if the frame shows a more exact one.
     pub(crate) fn cause(frame: &Skipped, station: &Peer, reads_history: bool) -> Option<GapReason> {
         match frame.reason {
-            SkipReason::PeerInterrupted => match frame.peer {
-                Some(LOST_ENTRIES) => Some(GapReason::Restored),
-                _ => Some(GapReason::PeerInterrupted),
-            },
+            SkipReason::PeerInterrupted if frame.peer == Some(LOST_ENTRIES) => {
+                Some(GapReason::Restored)
+            }
+            SkipReason::PeerInterrupted => Some(GapReason::PeerInterrupted),
             SkipReason::Expired if reads_history => Some(GapReason::Expired),
             // A ring in memory counts what it overwrites, so a loss without a count is from a disk.
             SkipReason::Overrun if may_keep_on_disk(station) && frame.count == 0 => {
