@@ -18,6 +18,7 @@
 //! the cause from a `Commit`. If the disk fails, the sender takes its rows back from the client,
 //! pauses, and starts again from the store with a smaller window.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::mem::{replace, take};
@@ -27,9 +28,10 @@ use super::cause::Cause;
 use super::holds::{Allowed, Holds};
 use super::pace::{Pace, ROW_BYTES, Size};
 use super::requests::{Answer, Commit, Load, Queue, QueueId, Request, Row};
-use super::takeover::Takeover;
+use super::takeover::{Sharing, Takeover};
 use super::tallying::{Step, Tallying};
 use super::topic_window::TopicWindow;
+use crate::base::optional::Optional;
 use crate::collections::btree::BTreeMap;
 use crate::{Client, Duration, Instant, Now, Outcome, soonest};
 
@@ -80,7 +82,7 @@ pub struct Sender {
     is_put_off: bool,
     holds: Holds,
     tallying: Tallying,
-    takeover: Takeover,
+    takeover: Optional<dyn Sharing>,
     commit: Commit,
     /// The rows that may be sent after `commit`.
     signed: Vec<(QueueId, u64)>,
@@ -104,7 +106,15 @@ pub struct Sender {
 }
 
 impl Sender {
+    /// The sender of a store that other processes may use too.
     pub fn new(now: Now) -> Self {
+        let mut sender = Self::alone(now);
+        sender.takeover.start(|| Box::new(Takeover::default()));
+        sender
+    }
+
+    /// The only sender of its store.
+    pub(crate) fn alone(now: Now) -> Self {
         Self {
             now,
             topics: BTreeMap::new(),
@@ -115,7 +125,7 @@ impl Sender {
             is_put_off: false,
             holds: Holds::default(),
             tallying: Tallying::default(),
-            takeover: Takeover::default(),
+            takeover: Optional::new(None),
             commit: Commit::default(),
             signed: Vec::new(),
             ready: VecDeque::new(),
@@ -177,7 +187,9 @@ impl Sender {
             self.pace = Pace::new(now.mono);
         }
         self.pace.advance(now.mono);
-        self.takeover.drive(client, now);
+        if let Some(takeover) = self.takeover.get_mut() {
+            takeover.drive(client, now);
+        }
         if take(&mut self.must_recall) || !self.has_link && !self.topics.is_empty() {
             client.recall_stored(now);
         }
@@ -287,7 +299,7 @@ impl Sender {
 
     /// The request for the next tally, or else for further facts.
     fn fill_window(&mut self) -> Option<(Asked, Request)> {
-        while self.has_link && self.paused_until.is_none() && !self.takeover.is_waiting() {
+        while self.has_link && self.paused_until.is_none() && !self.awaits_takeover() {
             match self.tallying.step(self.topics.is_empty()) {
                 Step::LoadFacts => {
                     let from = self.continue_round()?;
@@ -324,7 +336,9 @@ impl Sender {
             (None, _) => {}
             (Some(Asked::Find(from)), Answer::Found(found)) => self.handle_found(from, found),
             (Some(Asked::Find(_)), Answer::Locked) => {
-                self.takeover.handle_locked_out(self.now.mono);
+                if let Some(takeover) = self.takeover.get_mut() {
+                    takeover.handle_locked_out(self.now.mono);
+                }
                 self.pause(BUSY_PAUSE);
             }
             (Some(Asked::Tally), Answer::Tallied(waiting)) => {
@@ -360,8 +374,10 @@ impl Sender {
 
     fn handle_found(&mut self, from: QueueId, found: Option<Queue>) {
         self.has_lock = true;
-        self.takeover.handle_lock(found.is_some());
-        if self.takeover.is_waiting() {
+        if let Some(takeover) = self.takeover.get_mut() {
+            takeover.handle_lock(found.is_some());
+        }
+        if self.awaits_takeover() {
             return;
         }
         self.next_queue = found.as_ref().and_then(|queue| queue.id.checked_add(1));
@@ -427,6 +443,10 @@ impl Sender {
         self.topics.entry(queue).and_modify(|topic| topic.add(rows));
     }
 
+    fn awaits_takeover(&self) -> bool {
+        self.takeover.get().is_some_and(Sharing::is_waiting)
+    }
+
     fn pause(&mut self, time: Duration) {
         self.paused_until = Some(self.now.mono.saturating_add(time));
         (self.next_queue, self.needs_round) = (None, true);
@@ -437,7 +457,7 @@ impl Sender {
         let now = self.now.mono;
         // Other publications may fill the client's window, and their answers wake nobody. Nor
         // does the answer to a probe.
-        let must_poll = !self.ready.is_empty() || self.takeover.is_waiting();
+        let must_poll = !self.ready.is_empty() || self.awaits_takeover();
         let retry = must_poll.then(|| now.saturating_add(BUSY_PAUSE));
         soonest(soonest(retry, self.paused_until), self.holds.poll_timeout())
     }

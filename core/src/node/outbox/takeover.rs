@@ -6,12 +6,26 @@
 //! locked out, and whose links are silent when its turn comes, releases the lock again and probes
 //! them. It goes on when a byte arrives. If none does, its links end by their own timers.
 
+use crate::base::optional::Part;
 use crate::{Client, Duration, Instant, Now};
 
 /// A link that has brought no byte for this time must be probed.
 const SILENCE: Duration = Duration::from_secs(5);
 /// A sender that has not asked for the lock for this time has had nothing to take over.
 const CONTEST: Duration = Duration::from_secs(2);
+
+/// What a sender needs from a takeover. The sender of a firmware is alone, and links none.
+pub(super) trait Sharing: Part<State = Takeover> {
+    fn drive(&mut self, client: &mut Client, now: Now);
+
+    fn handle_locked_out(&mut self, at: Instant);
+
+    /// Notes that the sender has the lock, and whether it has found rows.
+    fn handle_lock(&mut self, has_rows: bool);
+
+    /// Whether the sender must not load rows yet.
+    fn is_waiting(&self) -> bool;
+}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Takeover {
@@ -26,8 +40,8 @@ pub(super) enum Takeover {
     Probing,
 }
 
-impl Takeover {
-    pub(super) fn drive(&mut self, client: &mut Client, now: Now) {
+impl Sharing for Takeover {
+    fn drive(&mut self, client: &mut Client, now: Now) {
         let is_silent = |client: &Client| {
             let heard_at = client.last_arrival();
             heard_at.is_some_and(|at| now.mono.saturating_since(at) >= SILENCE)
@@ -47,21 +61,19 @@ impl Takeover {
         };
     }
 
-    pub(super) fn handle_locked_out(&mut self, at: Instant) {
+    fn handle_locked_out(&mut self, at: Instant) {
         let is_silent = false;
         *self = Self::LockedOut { at, is_silent };
     }
 
-    /// Notes that the sender has the lock, and whether it has found rows.
-    pub(super) fn handle_lock(&mut self, has_rows: bool) {
+    fn handle_lock(&mut self, has_rows: bool) {
         *self = match *self {
             Self::LockedOut { is_silent, .. } if is_silent && has_rows => Self::MustProbe,
             _ => Self::None,
         };
     }
 
-    /// Whether the sender must not load rows yet.
-    pub(super) fn is_waiting(self) -> bool {
+    fn is_waiting(&self) -> bool {
         matches!(self, Self::MustProbe | Self::Probing)
     }
 }

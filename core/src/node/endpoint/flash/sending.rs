@@ -35,7 +35,7 @@ pub(super) struct Sending {
 impl Sending {
     pub(super) fn new(now: Now) -> Self {
         Self {
-            sender: Sender::new(now),
+            sender: Sender::alone(now),
             was_stalled: false,
         }
     }
