@@ -98,9 +98,14 @@ fuzz_target!(|data: &[u8]| {
 fn json_records(input: &[u8], piece: usize) -> Vec<Record> {
     let mut splitter = lines::LineSplitter::default();
     let mut stream = json_stream::JsonStream::default();
-    let reads = input.chunks(piece).chain([&[][..]]);
-    let records = reads.flat_map(|read| stream.feed(splitter.feed(read), read.is_empty()));
-    records.collect()
+    let mut records = Vec::new();
+    for read in input.chunks(piece).chain([&[][..]]) {
+        stream.feed(splitter.feed(read));
+        while stream.has_waiting(read.is_empty()) {
+            records.extend(stream.batch(read.is_empty()));
+        }
+    }
+    records
 }
 
 fn json(input: &[u8], piece: u8) -> bool {
