@@ -22,7 +22,7 @@ const RECIPES: &str = "--keep demo=forever --keep-full refuse \
 pub(crate) fn the_recipes_need_no_port_at_home_and_no_secret_at_the_station(net: &Net) {
     let hosts = Hosts(Site::new());
     let (up, relay) = hosts.set_up(RECIPES);
-    let relay = relay.logged("forever").logged("refuses publications");
+    let relay = relay.logged("forever").logged("begins to refuse");
     for name in ["pump", "app", "desk"] {
         hosts.invite(name);
         let id = format!("$(cat team/members/{name}.id)");
