@@ -10,7 +10,6 @@ pub(crate) mod patience;
 pub(crate) mod resend;
 #[cfg(feature = "alloc")]
 pub(crate) mod sequences;
-#[cfg(feature = "alloc")]
 pub(crate) mod twins;
 #[cfg(feature = "alloc")]
 pub(crate) mod verifier;

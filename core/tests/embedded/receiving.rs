@@ -46,6 +46,20 @@ fn unwanted_publishers_and_topics_are_discarded() {
 }
 
 #[test]
+fn a_fact_that_is_signed_again_after_ten_minutes_is_a_copy() {
+    let mut device = Device::subscribed(0);
+    device.inject_numbers(0, &[1]);
+    assert_eq!(device.run(600_000), ["1"]);
+    let published_at = START.saturating_add(600_000);
+    let twin = Draft {
+        published_at,
+        ..draft(0, 1)
+    };
+    device.inject(&signed(0, twin));
+    assert_eq!(device.run(11_000), ["duplicate"]);
+}
+
+#[test]
 fn a_reused_number_and_a_restart_are_reported() {
     let mut device = Device::subscribed(0);
     let published_at = START.saturating_add(1);

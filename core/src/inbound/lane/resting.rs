@@ -203,17 +203,6 @@ impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
         Some(self.orders.push(order))
     }
 
-    /// Notes the date of a fact that is about to be offered. If the earlier facts of its epoch had
-    /// all expired by then, a repeat of any of their numbers counts as a copy from now on.
-    #[inline]
-    pub(crate) fn handle_date(&mut self, epoch: u64, published_at: WallMs) {
-        if let Some(index) = self.index_of(epoch)
-            && self.tracked[index].is_some_and(|tracked| tracked.until < published_at)
-        {
-            self.orders[index].treat_repeats_as_copies();
-        }
-    }
-
     /// Returns a record for each epoch in which the lane knows which number comes next.
     pub(crate) fn resting_epochs(&self) -> Vec<(u64, RestingEpoch)> {
         let mut all = Vec::new();

@@ -129,6 +129,7 @@ impl<'a> Inbox<'a> {
             copy_possible: stamp <= *newest,
         };
         *newest = stamp.max(*newest);
+        lane.handle_date(offer.epoch, publication.published_at);
         let covered = lane.covers(offer.epoch, offer.seq);
         let knowledge = Knowledge {
             published_at: Some(publication.published_at),

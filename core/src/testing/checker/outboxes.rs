@@ -74,8 +74,7 @@ impl Signature {
 
     /// An outbox that has waited for the longest lifetime is not to blame if its clock goes back.
     fn overlaps(&self, earlier: &Self) -> bool {
-        self.first <= earlier.last
-            && earlier.first <= self.last
+        !crate::rules::twins::may_be_twins(self.first..=self.last, earlier.first..=earlier.last)
             && self.made < earlier.made.saturating_add(LONGEST_LIFE_MS)
     }
 }

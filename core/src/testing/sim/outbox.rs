@@ -120,6 +120,6 @@ fn find_overlap(stream: &Stream) -> Option<u32> {
     let lifetimes: BTreeSet<_> = lifetimes.collect();
     let mut pairs = lifetimes.iter().zip(lifetimes.iter().skip(1));
     pairs.find_map(|((number, _, end), (next, start, _))| {
-        (number == next && start <= end).then_some(*number)
+        (number == next && !crate::rules::twins::may_replace(*end, *start)).then_some(*number)
     })
 }
