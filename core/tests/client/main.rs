@@ -27,6 +27,7 @@ mod outbox;
 mod pump;
 mod reading;
 mod refusals;
+mod repeats;
 mod resending;
 mod retries;
 mod runs;

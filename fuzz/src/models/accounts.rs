@@ -347,16 +347,21 @@ impl Books {
         }
         let earlier = self.read_later.get(&sent.hash).filter(|_| scope.is_none());
         let owed = earlier.copied().unwrap_or(usize::MAX);
+        let keeps_hole = self.has_room_for_holes() && self.lanes.keeps_holes(&sent, now);
         for (index, reader) in self.readers.iter_mut().enumerate().take(owed) {
             let is_moot = reader.is_moot(&sent, now.wall, &self.genuine);
             let is_owed = reader.wants(&sent) && !is_moot && !reader.has_passed(&sent);
             if reader.scope(index) == scope && is_owed {
                 reader.expected.push((sent, now.mono.as_micros()));
-                if self.roomy && reader.was_skipped(&sent) && self.lanes.keeps_holes(&sent, now) {
+                if keeps_hole && reader.was_skipped(&sent) {
                     reader.overdue.insert(sent.hash);
                 }
             }
         }
+    }
+
+    fn has_room_for_holes(&self) -> bool {
+        self.roomy && !(self.lanes).may_exceed(self.readers.len(), self.dedup_entries)
     }
 
     /// The machine wrote this frame.
@@ -481,6 +486,7 @@ impl Books {
     }
 
     pub fn item(&mut self, index: usize, item: &Item, now: Now) {
+        let has_room_for_holes = self.has_room_for_holes();
         let reader = &mut self.readers[index];
         assert!(!reader.ended, "nothing comes after the end");
         reader.appetite = reader.appetite.map(|count| count - 1);
@@ -536,7 +542,7 @@ impl Books {
                     reader.is_caught_up = true;
                 }
                 Notice::Resynced { of } => {
-                    if self.roomy {
+                    if has_room_for_holes {
                         self.lanes.check_resynced(of);
                     }
                     let all = (of.publisher, of.topic.clone(), of.epoch, 1, u64::MAX);

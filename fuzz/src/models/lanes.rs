@@ -3,7 +3,7 @@
 //! The promise lets a client give up early, as long as it says so. These checks forbid that for a
 //! client that has room. Each applies only if all that was signed for a lane fits into its limits.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use tidings::{Duration, Instant, Mode, NodeId, Now, SequenceId};
 
@@ -13,8 +13,6 @@ use crate::models::reader::Reader;
 const ORDER_TIMEOUT: Duration = Duration::from_millis(250);
 /// The limit `order_max_buffer` of the target.
 const MAX_HELD: usize = 8;
-/// A sequence remembers this many holes.
-const MAX_HOLES: usize = 16;
 
 /// The publications of each publisher and topic, with the times at which they were first sent.
 #[derive(Debug, Default)]
@@ -32,7 +30,13 @@ impl Lanes {
 
     /// Whether a publication must still be delivered after its number was skipped.
     pub(crate) fn keeps_holes(&self, sent: &Sent, now: Now) -> bool {
-        now.wall <= sent.until && is_remembered(self.of(sent))
+        now.wall <= sent.until && has_epochs(self.of(sent))
+    }
+
+    /// Whether this many readers may have more open ranges than their client's budget allows. Each
+    /// fact adds at most one to each reader.
+    pub(crate) fn may_exceed(&self, readers: usize, budget: usize) -> bool {
+        readers * self.0.values().map(Vec::len).sum::<usize>() > budget
     }
 
     /// Checks a fact that a reader has not yet recorded.
@@ -52,8 +56,7 @@ impl Lanes {
                 "{sent:?} is late, although it came within the order timeout"
             );
         }
-        // A lane keeps only a summary of an epoch that a guessed one has displaced.
-        if reader.mode == Mode::Ordered && is_remembered(lane) {
+        if reader.mode != Mode::LatestOnly {
             let is_alike = |(other, _): &(Sent, Instant)| {
                 (other.epoch, other.seq, other.one) == (sent.epoch, sent.seq, false)
                     && reader.seen.contains(&other.hash)
@@ -64,7 +67,6 @@ impl Lanes {
             );
         }
         if reader.mode == Mode::LatestOnly {
-            let epochs = BTreeSet::from_iter(lane.iter().map(|(other, _)| other.epoch));
             let replaces = |(other, _): &(Sent, Instant)| {
                 other.epoch == sent.epoch
                     && other.seq >= sent.seq
@@ -72,7 +74,7 @@ impl Lanes {
                     && reader.seen.contains(&other.hash)
             };
             assert!(
-                epochs.len() > 2 || epochs.contains(&None) || !lane.iter().any(replaces),
+                !lane.iter().any(replaces),
                 "{sent:?} is not the latest of its epoch"
             );
         }
@@ -82,12 +84,12 @@ impl Lanes {
     pub(crate) fn check_resynced(&self, of: &SequenceId) {
         let mut lanes = self.0.iter();
         let lane = lanes.find(|(key, _)| **key == (of.publisher, of.topic.as_str()));
-        let has_reason = lane.is_some_and(|(_, lane)| !is_remembered(lane));
+        let has_reason = lane.is_some_and(|(_, lane)| !has_epochs(lane));
         assert!(has_reason, "{of:?} is resynced below every limit");
     }
 }
 
-/// Whether a lane guesses no epoch, and has too few facts to exceed its holes.
-fn is_remembered(lane: &[(Sent, Instant)]) -> bool {
-    lane.len() < MAX_HOLES && lane.iter().all(|(sent, _)| sent.epoch.is_some())
+/// Whether a lane guesses no epoch.
+fn has_epochs(lane: &[(Sent, Instant)]) -> bool {
+    lane.iter().all(|(sent, _)| sent.epoch.is_some())
 }

@@ -13,7 +13,7 @@ use super::readers::{Reader, named_numbers};
 use super::{Checker, Moment, SKEW_MS, Violation, World};
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::journal::Fact;
-use crate::{Mode, Notice, SequenceId, Subscribe, WallMs};
+use crate::{Mode, NodeId, Notice, SequenceId, Subscribe, WallMs};
 
 /// A notice has a lower epoch only if the subscriber has guessed it.
 pub(super) const FIRST_STATED_EPOCH: u64 = 1 << 32;
@@ -64,6 +64,8 @@ struct Walk<'a> {
     arrived: BTreeSet<FactId>,
     /// The facts that had arrived before the subscriber forgot their sequence.
     forgotten: BTreeSet<FactId>,
+    /// In `latest_only`, the last fact of each publisher and topic.
+    latest: BTreeMap<(NodeId, &'a str), &'a Fact>,
     /// By the number 0 of each sequence.
     sequences: BTreeMap<Number, Progress>,
     /// How many facts the notices count without naming them, and how many holes have needed that.
@@ -96,6 +98,7 @@ impl<'a> Walk<'a> {
             request,
             arrived: BTreeSet::new(),
             forgotten: BTreeSet::new(),
+            latest: BTreeMap::new(),
             sequences: BTreeMap::new(),
             unnamed: counts.fold(pending, u64::saturating_add),
             used: 0,
@@ -192,6 +195,10 @@ impl<'a> Walk<'a> {
     fn learn(&mut self, notice: &Notice) {
         let is_own = !self.is_inherited;
         self.counts.learn(notice);
+        // Such a notice may stand for the fact that the next one has replaced.
+        if unnamed_count(notice) > 0 || matches!(notice, Notice::Unopened { .. }) {
+            self.latest.clear();
+        }
         // The notice may replace a `resynced`, or the number 1 of a repeat.
         if self.may_forget && matches!(notice, Notice::Lagged { .. }) {
             (self.sequences.values_mut()).for_each(|progress| progress.continued = None);
@@ -282,6 +289,22 @@ impl<'a> Walk<'a> {
             }
             let progress = self.progress(&fact.of);
             progress.passed = progress.passed.max(fact.seq);
+        }
+        if self.request.mode == Mode::LatestOnly && !fact.is_anycast && !self.is_inherited {
+            self.check_latest(at, fact);
+        }
+    }
+
+    /// Rule 3 for `latest_only`, which never goes back to an older fact.
+    fn check_latest(&mut self, at: Moment, fact: &'a Fact) {
+        let Some(last) = (self.latest).insert((fact.of.publisher, &fact.of.topic), fact) else {
+            return;
+        };
+        let is_newer = (fact.of.epoch, fact.seq) > (last.of.epoch, last.seq)
+            || fact.of.epoch < last.of.epoch && fact.date > last.date;
+        if !is_newer && fact.is_numbered() && last.is_numbered() && !self.may_forget {
+            let text = format!(" after the newer {}", self.checker.describe(last));
+            self.report(3, at, fact, &text);
         }
     }
 

@@ -111,6 +111,7 @@ impl<'a> Application<'a> {
 
     fn start_reader(&mut self, bed: &mut Testbed, filter: &'static str) {
         let mut request = Subscribe::new(realm(), filter, self.sources.clone()).worker();
+        request = request.mode(self.role.mode);
         if self.role.commits != Commits::Never {
             request = request.committing();
         }

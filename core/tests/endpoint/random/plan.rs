@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use tidings::{ClientLimits, StationLimits};
+use tidings::{ClientLimits, Mode, StationLimits};
 
 use super::limits::Limit;
 
@@ -47,6 +47,7 @@ pub(super) struct Role {
     pub(super) views: Option<&'static str>,
     pub(super) wants: Wants,
     pub(super) commits: Commits,
+    pub(super) mode: Mode,
     /// Whether a reader without a position asks for the whole history.
     pub(super) replays: bool,
     pub(super) serves: bool,

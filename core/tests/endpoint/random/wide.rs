@@ -3,6 +3,8 @@
 //! Its steps come in *episodes*. In each, up to three faults begin and end in any order, amid
 //! traffic and short waits. As in a basic plan, each seed uses only some kinds of each.
 
+use tidings::Mode;
+
 use super::basic::{self, CLOCK_ERRORS_S};
 use super::dice::Dice;
 use super::limits::{self, Limit};
@@ -10,6 +12,7 @@ use super::plan::{
     Commits, FILTERS, MEMBERS, NEW_FILTERS, Plan, Realm, Role, Step, TOPICS, Wants, Who,
 };
 
+const MODES: [Mode; 3] = [Mode::Ordered, Mode::LatestOnly, Mode::AsArrives];
 const EPISODES: usize = 6;
 const MOST_OPEN_FAULTS: usize = 3;
 const WAITS_S: [u64; 8] = [1, 1, 1, 2, 3, 9, 12, 40];
@@ -42,6 +45,11 @@ pub(super) fn draw(seed: u64) -> Plan {
     }
     // These come last and have their own dice, so that they change no earlier step of a seed.
     draw_open_calls(&mut Dice::new(seed, "calls"), &mut plan);
+    let dice = &mut Dice::new(seed, "modes");
+    // An endpoint keeps a position only in the mode `ordered`.
+    for role in (plan.roles.iter_mut()).filter(|role| role.commits == Commits::Never) {
+        role.mode = dice.choose(&MODES);
+    }
     plan
 }
 

@@ -1,0 +1,91 @@
+//! A number is delivered once, however many holes and runs its lane has had.
+
+use tidings::wire::{Frame, capability};
+use tidings::{ClientLimits, Intake, Mode, Start, StationRef};
+
+use crate::common::{EPOCH, Fact, Far, Node, at, base_config, client, open, signer};
+
+const MINUTE: u64 = 60_000;
+
+fn dated(epoch: u64, seq: u64, millis: u64) -> Fact<'static> {
+    Fact {
+        epoch: Some(epoch),
+        published_at: at(millis).wall,
+        ..Fact::numbered(seq)
+    }
+}
+
+#[test]
+fn latest_only_ignores_the_backlog_of_an_earlier_run() {
+    let mut node = Node::new(1, open().mode(Mode::LatestOnly));
+    node.fact(at(1000), 0, dated(EPOCH + 1, 1, 1000));
+    node.time(at(12_000));
+    for seq in 1..=3 {
+        node.fact(at(12_000), 0, dated(EPOCH, seq, seq));
+    }
+    assert_eq!(node.words(), ["1"]);
+    node.fact(at(12_001), 0, dated(EPOCH, 4, 12_001));
+    assert_eq!(node.words(), ["restarted", "4"], "a later date counts");
+}
+
+#[test]
+fn a_second_replay_repeats_nothing_after_many_expired_facts() {
+    let mut client = client(base_config(signer(1)).station(None).station(None));
+    let links = [0, 1].map(|n| {
+        let (key, station) = (signer(100 + u64::from(n)), StationRef(n));
+        Far::answer_as(&mut client, at(0), key, station, |link| {
+            link.capabilities = capability::CREDIT | capability::HISTORY;
+        })
+    });
+    let mut node = Node::new(0, open());
+    node.stream = (client.subscribe(at(0), open().history(Start::Oldest))).unwrap();
+    (node.client, node.links) = (client, links.into());
+    let long_ago = at(0).wall.saturating_sub(20 * MINUTE);
+    let has_ttl = |seq: u64| seq.is_multiple_of(250) && seq <= 5000;
+    let mut facts = Vec::new();
+    for link in 0..2 {
+        node.links[link].read(&mut node.client, at(0));
+        node.links[link].accept(&mut node.client, at(0), 1);
+        for seq in 1..=6020 {
+            let fact = Fact {
+                epoch: Some(long_ago.as_millis() * 1000),
+                published_at: long_ago,
+                ttl_ms: has_ttl(seq).then_some(1000),
+                ..Fact::numbered(seq)
+            };
+            node.fact(at(0), link, fact);
+            facts.extend(node.words());
+        }
+        for end in [Frame::Replayed(1), Frame::CaughtUp(1)] {
+            let taken = node.links[link].frame(&mut node.client, at(0), &end);
+            assert_eq!(taken, Ok(Intake::Open));
+        }
+    }
+    facts.retain(|word| word != "caught_up");
+    let kept = (1..=6020).filter(|seq| !has_ttl(*seq));
+    assert_eq!(facts.len(), 6000);
+    assert_eq!(facts, Vec::from_iter(kept.map(|seq| seq.to_string())));
+}
+
+#[test]
+fn every_hole_of_a_sequence_stays_open_in_a_fleet() {
+    let mut limits = ClientLimits::default();
+    limits.dedup_entries = 16_384;
+    let mut node = Node::with(base_config(signer(1)).limits(limits), 1, open());
+    for seq in (1..=41).step_by(2) {
+        node.seq(at(0), 0, seq);
+    }
+    node.time(at(1000));
+    assert_eq!(node.words().len(), 21 + 20);
+    for seq in 1..=3 {
+        for publisher in 1000..10_000 {
+            node.object(at(1000), 0, &Fact::numbered(seq).sign(&signer(publisher)));
+            node.words();
+        }
+    }
+    let holes = || (2..=40).step_by(2);
+    holes().chain(1..=41).for_each(|n| node.seq(at(1000), 0, n));
+    node.time(at(5000));
+    let late = holes().map(|seq| format!("*{seq}"));
+    assert_eq!(node.words(), Vec::from_iter(late));
+}
