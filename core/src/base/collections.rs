@@ -15,6 +15,7 @@ pub(crate) mod hash_index;
 #[cfg(feature = "alloc")]
 pub(crate) mod interner;
 pub(crate) mod key;
+pub mod list;
 #[cfg(feature = "alloc")]
 pub(crate) mod name_map;
 mod range_set;

@@ -1,16 +1,17 @@
-//! Recognises copies of publications that were already accepted, so that each is delivered once.
+//! A cache of the publications that were already accepted, which rejects their copies early.
 //!
 //! A node subscribes at all its stations, so most publications arrive more than once. This table
 //! rejects the copies before their signatures are checked. Only verified publications enter it, so
 //! a forgery cannot suppress the real one. An exclusive subscription, which has its own stream from
 //! the stations, judges copies for itself, so the keys of its entries are salted.
 //!
-//! A publication is remembered until it expires. When the table is full, an entry is evicted early
-//! if the readers' *lanes* (reorder buffers), which order each publisher's numbered sequence, would
-//! recognise a copy by its number. A publication that is dated later than all evicted entries of
-//! its sequence is no copy of one. If it reuses a number, its lane reports the conflict. If no
-//! entry can be evicted, the coordinator drops the new publication with `DedupFull`, unless it is
-//! history that `leave_to_lanes` accepts. Readers get a `Warning` before the table is full.
+//! A publication is remembered until it expires. The readers' records recognise a numbered one
+//! anyway, so its entry is evicted early when the table is full. The table then only helps to tell
+//! a copy from a conflict: a publication that is dated later than all evicted entries of its
+//! sequence is no copy of one.
+//!
+//! No record covers an anycast or a tally, so their entries stay. If one finds no room, the
+//! coordinator drops it with `DedupFull`. Readers get a `Warning` before the table is full.
 //!
 //! A fast batch-signed stream would fill the table within minutes. Its entries are therefore
 //! evicted much sooner, which keeps the table small enough for the processor's cache. So are those
@@ -149,7 +150,7 @@ impl Duplicates {
     }
 
     /// Rejects the copies that can be recognised without parsing the publication. `hash` is present
-    /// if it is known.
+    /// if it is known. Unless a hit `is_final`, the caller decides about it.
     #[inline]
     pub(super) fn check_unparsed(
         &self,
@@ -157,6 +158,7 @@ impl Duplicates {
         salt: Salt,
         object: &Object<'_>,
         mut hash: Option<PublicationHash>,
+        is_final: bool,
     ) -> Result<Probe, ObjectFault> {
         let (key, signature) = object.key_and_signature_id()?;
         let signature = self.signature_key(salt, key, &signature);
@@ -166,7 +168,7 @@ impl Duplicates {
             found = self.dedup.expiry_by_id(&salt.id(hash));
         }
         // After the wall clock was set back, a copy may be early. Only its own date can show that.
-        match found.filter(|_| !freshness.is_early(self.newest)) {
+        match found.filter(|_| is_final && !freshness.is_early(self.newest)) {
             Some(until) if freshness.is_expired(until) => Err(ObjectFault::Expired),
             Some(_) => Err(ObjectFault::Duplicate),
             None => Ok(Probe {
@@ -178,15 +180,21 @@ impl Duplicates {
         }
     }
 
-    /// Returns the fingerprint of a new publication, and `None` for all remaining copies.
+    /// Returns the fingerprint of a publication. For a remaining copy, it returns `None` unless
+    /// `is_wanted` returns true.
+    #[inline]
     pub(super) fn check(
         &self,
         publication: &Publication<'_>,
         probe: &Probe,
+        mut is_wanted: impl FnMut() -> bool,
     ) -> Option<Fingerprint> {
+        if probe.found.is_some() && !is_wanted() {
+            return None;
+        }
         let hash = probe.hash.unwrap_or_else(|| publication.hash());
         let id = probe.salt.id(&hash);
-        if probe.found.is_some() || probe.hash.is_none() && self.dedup.expiry_by_id(&id).is_some() {
+        if probe.hash.is_none() && self.dedup.expiry_by_id(&id).is_some() && !is_wanted() {
             return None;
         }
         Some(Fingerprint {
@@ -202,20 +210,19 @@ impl Duplicates {
         self.dedup.expiry_by_id(&id).is_some()
     }
 
-    /// Remembers a fact and sets its `copy_possible`. Returns false if the table is full.
-    /// `covered` says whether the lanes would recognise a copy with this epoch and number.
+    /// Remembers a fact that the table lacks, and sets its `copy_possible`. Returns false if nothing
+    /// would recognise a copy of it.
     pub(super) fn remember(
         &mut self,
         now: Now,
         fact: &mut Fact,
         fingerprint: &Fingerprint,
-        covered: impl Fn((Scope, &LaneKey), u64, u64) -> bool,
     ) -> bool {
         let (offer, signature) = (fact.offer, fingerprint.signature);
-        // No lane tracks an anycast, so its entry is never evicted early.
-        let tag = match offer.anycast {
-            true => interner::NONE,
-            false => self.sequences.tag(now, SequenceKey::of(fact), offer.until),
+        let has_record = !offer.anycast && !fact.delivery.is_tally();
+        let tag = match has_record {
+            true => self.sequences.tag(now, SequenceKey::of(fact), offer.until),
+            false => interner::NONE,
         };
         fact.offer.copy_possible = self.may_be_evicted(tag, fact);
         self.note_expiry(now);
@@ -231,16 +238,15 @@ impl Duplicates {
         let sequences = &mut self.sequences;
         let mut evict = |tag, mark, until: WallMs| {
             let (seq, lifetime) = (mark % NUMBER_LIMIT, mark / NUMBER_LIMIT * LIFETIME_UNIT_MS);
-            let evicted = sequences.try_evict(tag, seq, |key, _| {
-                covered((key.scope, &key.lane), key.epoch, seq)
-            });
+            let evicted = sequences.try_evict(tag, seq, |_, _| true);
             if evicted && let Some(newest) = sequences.value_mut(tag) {
                 *newest = until.saturating_sub(lifetime).max(*newest);
             }
             evicted
         };
         let Ok(entry) = self.dedup.commit_evicting_dated(now, entry, &mut evict) else {
-            return false;
+            // A guessed epoch is too uncertain to do without the entry from the start.
+            return has_record && offer.epoch != 0 && evict(tag, entry.seq, offer.until);
         };
         if fact.delivery.is_batched {
             self.batcher = Some(fact.key.publisher);
@@ -280,21 +286,6 @@ impl Duplicates {
     fn is_full_of_fleet(&self) -> bool {
         self.sequences.len() > FLEET_SEQUENCES
             && self.dedup.len() > self.dedup.capacity() / FLEET_SHARE
-    }
-
-    /// Treats a fact that found no room as evicted. Returns false if its lanes could not recognise
-    /// a copy by its number.
-    #[cold]
-    pub(super) fn leave_to_lanes(&mut self, fact: &Fact) -> bool {
-        let tag = self.sequences.find(&SequenceKey::of(fact));
-        let is_numbered = !fact.offer.anycast && fact.offer.epoch != 0 && !fact.delivery.is_tally();
-        let is_left = self
-            .sequences
-            .try_evict(tag, fact.offer.seq, |_, _| is_numbered);
-        if is_left && let Some(newest) = self.sequences.value_mut(tag) {
-            *newest = fact.delivery.published_at().max(*newest);
-        }
-        is_left
     }
 
     /// Whether the entry of an earlier copy of this fact may have been evicted early.

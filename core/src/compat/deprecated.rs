@@ -45,15 +45,6 @@ pub mod guess {
 
 pub(crate) mod lane {
     pub use super::order::*;
-    #[deprecated(note = "renamed to `inbound::lane::IdleLane`")]
-    pub type Resting = crate::inbound::lane::IdleLane;
-}
-
-pub mod latest {
-    #[doc(hidden)]
-    pub use crate::inbound::lane::LatestDecision as Judged;
-    #[deprecated(note = "renamed to `inbound::lane::LatestFilter`")]
-    pub type Latest = crate::inbound::lane::LatestFilter;
 }
 
 pub(crate) mod link {

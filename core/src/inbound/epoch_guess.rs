@@ -60,6 +60,12 @@ impl EpochGuess {
             .map_or_else(|| self.next_epoch(), |known| known.0)
     }
 
+    /// Whether any synthetic epoch is in use.
+    #[cfg(feature = "alloc")]
+    pub(super) fn has_begun(&self) -> bool {
+        self.last > 0
+    }
+
     pub(super) fn next_epoch(&self) -> u64 {
         (self.last + 1).min(FIRST_REAL_EPOCH - 1)
     }

@@ -30,15 +30,6 @@ impl<const N: usize> RangeSet<N> {
         }
     }
 
-    /// Creates a set with this floor, and inserts `ranges` in their order.
-    pub(crate) fn with_ranges(floor: u64, ranges: &[(u64, u64)]) -> Self {
-        let mut set = Self::new(floor);
-        for (first, last) in ranges {
-            set.insert(*first, *last);
-        }
-        set
-    }
-
     /// The lowest number whose membership is known.
     pub const fn floor(&self) -> u64 {
         self.floor

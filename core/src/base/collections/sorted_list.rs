@@ -8,15 +8,19 @@ use core::cmp::Ordering;
 /// A chunk with this many items is split.
 const MAX_CHUNK: usize = 64;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct SortedList<T> {
     /// No chunk is empty.
     chunks: Vec<Vec<T>>,
+    len: usize,
 }
 
 impl<T> Default for SortedList<T> {
     fn default() -> Self {
-        Self { chunks: Vec::new() }
+        Self {
+            chunks: Vec::new(),
+            len: 0,
+        }
     }
 }
 
@@ -25,6 +29,45 @@ impl<T> SortedList<T> {
     pub(crate) fn get(&self, compare: impl Fn(&T) -> Ordering) -> Option<&T> {
         let chunk = self.chunks.get(self.chunk_for(&compare))?;
         chunk.get(chunk.binary_search_by(compare).ok()?)
+    }
+
+    pub(crate) fn get_mut(&mut self, compare: impl Fn(&T) -> Ordering) -> Option<&mut T> {
+        let index = self.chunk_for(&compare);
+        let chunk = self.chunks.get_mut(index)?;
+        let at = chunk.binary_search_by(compare).ok()?;
+        chunk.get_mut(at)
+    }
+
+    /// Finds an item, or else the one after its place.
+    pub(crate) fn first_from(&self, compare: impl Fn(&T) -> Ordering) -> Option<&T> {
+        let index = self.chunk_for(&compare);
+        let chunk = self.chunks.get(index)?;
+        let own = chunk.get(chunk.partition_point(|item| compare(item).is_lt()));
+        own.or_else(|| self.chunks.get(index + 1)?.first())
+    }
+
+    pub(crate) fn remove(&mut self, compare: impl Fn(&T) -> Ordering) {
+        let index = self.chunk_for(&compare);
+        if let Some(chunk) = self.chunks.get_mut(index)
+            && let Ok(at) = chunk.binary_search_by(compare)
+        {
+            chunk.remove(at);
+            chunk.shrink_to(2 * chunk.len());
+            self.len -= 1;
+            if chunk.is_empty() {
+                self.chunks.remove(index);
+            }
+        }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    /// The allocated bytes, without those that the items own.
+    pub(crate) fn memory(&self) -> usize {
+        let items: usize = self.chunks.iter().map(Vec::capacity).sum();
+        items * size_of::<T>() + self.chunks.capacity() * size_of::<Vec<T>>()
     }
 
     /// Like `get`, but adds the result of `new` if the item is absent.
@@ -49,6 +92,7 @@ impl<T> SortedList<T> {
                 chunk.reserve_exact(chunk.len() / 4 + 1);
             }
             chunk.insert(at, new());
+            self.len += 1;
             at
         });
         &mut chunk[at]
@@ -75,6 +119,7 @@ impl<T> SortedList<T> {
             !chunk.is_empty()
         });
         self.chunks.shrink_to(2 * self.chunks.len());
+        self.len = self.chunks.iter().map(Vec::len).sum();
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &T> + Clone {

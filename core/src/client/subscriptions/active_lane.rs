@@ -44,7 +44,9 @@ pub(super) struct ActiveLane {
     pub(super) charged: usize,
     /// The result of `ready` at the last `Lanes::store`.
     pub(super) counted_ready: Load,
-    /// The number of those facts that arrived encrypted, or before the client knew whether their
+    /// How many of its records counted as resting at that time.
+    pub(super) counted_records: usize,
+    /// The number of its facts that arrived encrypted, or before the client knew whether their
     /// topic requires encryption.
     sealed: usize,
     /// Whether the lane is on its subscriber's list of lanes that wait for room in the queue.
@@ -53,8 +55,7 @@ pub(super) struct ActiveLane {
     pub(super) review: Review,
     /// Whether the lane was waiting for a missing message at the last `Lanes::store`.
     pub(super) is_waiting: bool,
-    /// Whether the lane had anything pending at the last `Lanes::store`, or had paused its timeouts
-    /// for missing messages.
+    /// Whether the lane had anything pending at the last `Lanes::store`.
     pub(super) is_busy: bool,
     /// Whether the application also gets a different message that reuses a sequence number, and not
     /// only the `Conflict` notice.
@@ -77,6 +78,7 @@ impl ActiveLane {
             bytes: 0,
             charged: 0,
             counted_ready: Load::default(),
+            counted_records: 0,
             sealed: 0,
             blocked: false,
             review: Review::Done,
@@ -88,14 +90,10 @@ impl ActiveLane {
     }
 
     /// Adds a received fact to the lane, and returns whether the lane took it.
-    ///
-    /// `is_open` says that the subscription skipped the fact's number earlier, so the fact is a
-    /// late arrival and not a copy.
     pub(super) fn offer(
         &mut self,
         now: Now,
         fact: &Fact,
-        is_open: bool,
         repeats: &mut Repeats,
     ) -> OfferResult<Delivery> {
         // This fact was admitted, so there is a verdict again.
@@ -104,21 +102,14 @@ impl ActiveLane {
         }
         let Offer { epoch, seq, .. } = fact.offer;
         let mut repeat = None;
-        if epoch != 0 && !fact.offer.anycast {
-            self.machine
-                .handle_date(epoch, fact.delivery.published_at());
-            if self.machine.may_have_taken(epoch, seq) {
-                repeat = repeats.judge(fact).or_else(|| {
-                    let is_copy = fact.may_have_expired && self.machine.has_delivered(epoch, seq);
-                    is_copy.then_some(Repeat::Copy)
-                });
-            }
+        if epoch != 0 && !fact.offer.anycast && self.machine.is_repeat(epoch, seq) {
+            repeat =
+                (repeats.judge(fact)).or_else(|| fact.may_have_expired.then_some(Repeat::Copy));
         }
         let knowledge = Knowledge {
-            by_number: fact.delivery.historic,
-            is_open,
             published_at: Some(fact.delivery.published_at()),
             repeat,
+            beginning: None,
         };
         let result = self.offer_as(now, fact, knowledge, repeat);
         match result {
@@ -174,7 +165,7 @@ impl ActiveLane {
     /// new epoch at each restart, and 0 stands for a message without one.
     pub(super) fn has_position(&self, epoch: u64) -> bool {
         match epoch {
-            0 => self.machine.edges() != [None; 2],
+            0 => (self.machine.records.guesses().iter()).any(|(_, edge)| edge.is_some()),
             _ => self.machine.edge_of(epoch).is_some(),
         }
     }
@@ -191,21 +182,6 @@ impl ActiveLane {
             if !self.machine.close(now, epoch, seq) {
                 return;
             }
-        }
-    }
-
-    /// Stops waiting for the numbers just before `fact` that the reader has had before it forgot
-    /// their sequence. The duplicate table drops their copies, so they would never come.
-    #[cold]
-    pub(super) fn pass_over_delivered(&mut self, now: Now, fact: &Fact, repeats: &Repeats) {
-        let Offer { epoch, mut seq, .. } = fact.offer;
-        // Each turn needs another digest, so their number limits the loop.
-        while seq > 1
-            && !self.machine.may_have_taken(epoch, seq - 1)
-            && repeats.has_number(fact, seq - 1)
-            && self.machine.close(now, epoch, seq - 1)
-        {
-            seq -= 1;
         }
     }
 

@@ -1,7 +1,7 @@
 //! Bounds the memory of a client's lanes when many of them are active, by making them wait less for
 //! missing messages. A *lane* reorders the messages (*facts*) of one publisher on one topic.
 //!
-//! An active lane takes about eighty times the memory of a compact one, so the lanes of thousands
+//! An active lane takes about twenty times the memory of an idle one, so the lanes of thousands
 //! of publishers cannot all be active. Flow control would not help, because only further input
 //! closes a gap.
 //!
@@ -28,7 +28,7 @@ pub(super) struct Crowding {
 }
 
 impl Crowding {
-    /// Whether a lane with nothing pending becomes compact or rests at once.
+    /// Whether a lane with nothing pending becomes idle even while it watches two epochs.
     pub(super) fn is_crowded(&self) -> bool {
         self.active > CROWDED
     }

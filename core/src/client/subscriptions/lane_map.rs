@@ -1,24 +1,35 @@
 //! A hash map from publisher and topic to a value with a stable handle.
 //!
 //! `Lanes` stores its lanes (reorder buffers) here, so that each incoming publication finds its
-//! own. Timers and key requests refer to them by `LaneId`. Each scan continues where the last one
-//! stopped, so repeated short scans visit every lane.
-
-use alloc::vec::Vec;
+//! own. Timers and key requests refer to them by `LaneId`.
 
 use super::types::{LaneId, LaneKey};
+use crate::NodeId;
 use crate::base::rng::Rng;
 use crate::collections::TableKey;
 use crate::collections::arena::{Arena, Handle};
 use crate::collections::hash_index::{HashIndex, MAX_SLOTS};
+use crate::collections::list::{HeapList, Keyed, List};
+
+/// How many lanes a publisher has. The start of its id, which is a hash, stands for it.
+#[derive(Clone, Debug)]
+struct Publisher {
+    start: [u8; 8],
+    lanes: u32,
+}
+
+impl Keyed for Publisher {
+    fn key(&self) -> u64 {
+        u64::from_le_bytes(self.start)
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct LaneMap<V> {
     entries: Arena<LaneId, (LaneKey, V)>,
     index: HashIndex,
+    publishers: HeapList<Publisher>,
     capacity: usize,
-    /// The slot at which the next `scan` starts.
-    cursor: usize,
 }
 
 impl<V> LaneMap<V> {
@@ -27,9 +38,13 @@ impl<V> LaneMap<V> {
         Self {
             entries: Arena::default(),
             index: HashIndex::new(capacity, rng),
+            publishers: HeapList::default(),
             capacity,
-            cursor: 0,
         }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.entries.len()
     }
 
     pub(super) fn has_room(&self) -> bool {
@@ -40,6 +55,11 @@ impl<V> LaneMap<V> {
         let matches = |slot| self.entries.at(slot).is_some_and(|(_, e)| e.0 == *key);
         let (id, (_, value)) = self.entries.at(self.index.find(key.prefix(), matches)?)?;
         Some((id, value))
+    }
+
+    pub(super) fn has_publisher(&self, publisher: &NodeId) -> bool {
+        let [start, _] = publisher.prefix();
+        (self.publishers.first_from(start)).is_some_and(|found| found.key() == start)
     }
 
     pub(super) fn get(&self, id: LaneId) -> Option<&V> {
@@ -55,6 +75,14 @@ impl<V> LaneMap<V> {
         let id = self.entries.insert((key, value));
         let prefix = |slot| prefix_at(&self.entries, slot);
         self.index.insert(key.prefix(), id.parts().0, prefix);
+        let [start, _] = key.publisher.prefix();
+        match self.publishers.find_mut(start) {
+            Some(publisher) => publisher.lanes += 1,
+            None => self.publishers.add(Publisher {
+                start: start.to_le_bytes(),
+                lanes: 1,
+            }),
+        }
         id
     }
 
@@ -62,6 +90,11 @@ impl<V> LaneMap<V> {
         let (key, value) = self.entries.remove(id)?;
         let prefix = |slot| prefix_at(&self.entries, slot);
         self.index.remove(key.prefix(), id.parts().0, prefix);
+        let [start, _] = key.publisher.prefix();
+        match self.publishers.find_mut(start) {
+            Some(publisher) if publisher.lanes > 1 => publisher.lanes -= 1,
+            _ => self.publishers.delete(start),
+        }
         Some((key, value))
     }
 
@@ -69,32 +102,8 @@ impl<V> LaneMap<V> {
         self.entries.iter().map(|(id, e)| (id, &e.0, &e.1))
     }
 
-    /// Examines the next `budget` slots and returns the entries that `select` accepts.
-    pub(super) fn scan(&mut self, budget: usize, select: impl Fn(&V) -> bool) -> Vec<LaneId> {
-        let (start, slots) = (self.cursor, self.entries.slots());
-        let end = start + budget.min(slots);
-        self.cursor = end.checked_rem(slots).unwrap_or(0);
-        (start..end)
-            .filter_map(|slot| self.entries.at((slot % slots) as u32))
-            .filter_map(|(id, (_, value))| select(value).then_some(id))
-            .collect()
-    }
-
-    /// Examines `budget` slots at a time, until an entry among them has an `age`. Returns the one
-    /// with the lowest.
-    pub(super) fn scan_oldest<A: Ord>(
-        &mut self,
-        budget: usize,
-        age: impl Fn(&V) -> Option<A>,
-    ) -> Option<LaneId> {
-        (0..self.entries.slots().div_ceil(budget)).find_map(|_| {
-            let found = self.scan(budget, |value| age(value).is_some()).into_iter();
-            found.min_by_key(|id| self.get(*id).map(&age))
-        })
-    }
-
     pub(super) fn memory(&self) -> usize {
-        self.entries.memory() + self.index.memory()
+        self.entries.memory() + self.index.memory() + self.publishers.memory()
     }
 }
 

@@ -29,6 +29,10 @@ use crate::wire::{
 /// them.
 const MAX_UNDATED: usize = 4096;
 
+/// The holes that a position has room for. Beyond that the lowest merge, which can repeat a message
+/// but not lose one.
+pub(super) const MAX_HOLES: usize = 16_384;
+
 /// The sequences of a saved position, each with the time at which its last publication expires.
 ///
 /// Without that time, a sequence counts as seen just now, unless it has had only its first fact.
@@ -96,9 +100,12 @@ pub(super) struct LanePositions<'a> {
 impl<'a> LanePositions<'a> {
     pub(super) fn new(mut lanes: Vec<Progress<'a>>, evicted: Evicted) -> Self {
         lanes.retain(|lane| is_stated(lane.sequence.2));
-        // Of two entries for one sequence, the earlier one wins.
         sort::by(&mut lanes, |one, other| one.sequence.cmp(&other.sequence));
-        lanes.dedup_by(|later, earlier| later.sequence == earlier.sequence);
+        for Progress { open, .. } in lanes.iter_mut().filter(|it| it.open.len() > MAX_HOLES) {
+            let excess = open.len() - MAX_HOLES;
+            open[excess].0 = open[0].0;
+            open.drain(..excess);
+        }
         Self { lanes, evicted }
     }
 

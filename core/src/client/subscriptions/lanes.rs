@@ -1,78 +1,49 @@
-//! Holds the reorder buffers of one subscription, and shrinks the idle ones so that many publishers
-//! fit in memory. Each buffer, called a *lane*, orders the messages (*facts*) of one publisher on
-//! one topic.
+//! The table of one subscription's *lanes*. A lane orders the messages (*facts*) of one publisher
+//! on one topic, and has a record of how far each of that publisher's runs has come.
 //!
-//! A lane has three forms. It is *active* while it holds facts or tracks missing ones, and becomes
-//! *compact* when it needs little more than its next sequence number. After ten silent minutes it
-//! *rests*: only its progress remains, in the table [`Resting`], until its next fact brings it
-//! back. Every form keeps that progress, so the subscription detects a lost message after any
-//! silence. If `Resting` has had to forget it, the lane warns of a possible loss with `Resynced`.
+//! A lane is *active* only while something waits in it, or while it watches several runs. Otherwise
+//! it is *idle*, and consists of its records alone. They stay in this table through any silence, so
+//! the subscription still detects a lost message.
 //!
-//! A lane can also rest early. A replay of history brings the publishers of several days within
-//! seconds, so at `ClientLimits::lanes` a quiet lane makes way for a new one. Other subscriptions
-//! may do the same, as that setting describes. When many lanes are active, one that has nothing
-//! pending but cannot become compact rests at once.
+//! After ten silent minutes, a lane *rests*. It then counts against `ClientLimits::resting_lanes`
+//! instead of `ClientLimits::lanes`, and its records can be evicted. A lane can also rest early. A
+//! replay of history brings the publishers of several days within seconds, so at the limit a quiet
+//! lane makes way for a new one. Other subscriptions may do the same, as that setting describes.
 //!
 //! If there is still no room for a new lane, `open` fails and the subscriber drops the fact as
 //! `LanesFull`. The caller must follow each change of a lane with `store`, which updates the shared
 //! counts and the lane's timer.
 
+mod limits;
+mod state;
+
 use alloc::boxed::Box;
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::mem;
 
+use self::state::{LaneState, Record, Records, Seen};
 use super::active_lane::ActiveLane;
-use super::holes::{Holes, Ranges};
+use super::eviction::Evicted;
 use super::lane_map::LaneMap;
 use super::lane_positions::{LanePositions, Progress};
-use super::resting::{Owner, Resting};
 use super::shared::{Context, Shared, Timer};
 use super::start::StreamStart;
 use super::types::{Fact, LaneId, LaneKey, LaneRef, Load};
 use crate::api::request::Subscribe;
-use crate::base::time::{Duration, Instant, Now};
+use crate::base::time::{Now, WallMs};
 use crate::collections::btree::BTreeSet;
+use crate::collections::list::List;
 use crate::inbound::epoch_guess::EpochGuess;
-use crate::inbound::lane::{
-    Busy, CompactLane, LaneConfig, Mode, Offer, Past, RestingEpoch, until_of_date,
-};
-use crate::wire::MAX_UNREPORTED;
+use crate::inbound::lane::{Beginning, LaneConfig, Mode, Offer};
+use crate::wire::LanePosition;
 use crate::{NodeId, SubscriptionId};
 
 /// The number of lanes that `retire_oldest` compares to find a quiet one.
 const CANDIDATES: usize = 16;
 
-#[derive(Debug)]
-enum LaneState {
-    Compact(CompactLane),
-    Active(Box<ActiveLane>),
-}
-
-impl LaneState {
-    fn active(&self) -> Option<&ActiveLane> {
-        match self {
-            Self::Compact(_) => None,
-            Self::Active(lane) => Some(lane),
-        }
-    }
-
-    /// When the lane may rest. `None` while it has anything pending.
-    fn rest_at(&self) -> Option<Instant> {
-        match self {
-            Self::Compact(lane) => Some(lane.rest_at()),
-            Self::Active(lane) => lane.machine.rest_at(),
-        }
-    }
-
-    fn resting_epochs(&self) -> Vec<(u64, RestingEpoch)> {
-        match self {
-            Self::Compact(lane) => alloc::vec![lane.resting_epoch()],
-            Self::Active(lane) => lane.machine.resting_epochs(),
-        }
-    }
-}
-
-const _: () = assert!(size_of::<LaneState>() <= 40);
+/// With more lanes than this, one that has had only anycasts leaves the table as soon as it is idle.
+const FEW_LANES: usize = 1024;
 
 /// The settings of a subscription that apply to its lanes.
 #[derive(Debug)]
@@ -88,19 +59,18 @@ struct Settings {
 }
 
 impl Settings {
-    fn new_lane(&self, cx: &mut Context<'_>, key: &LaneKey, forgotten: bool) -> Box<ActiveLane> {
+    fn new_lane(&self, cx: &mut Context<'_>, key: &LaneKey) -> Box<ActiveLane> {
         let config = LaneConfig {
             mode: self.mode,
             // `follow` decides whether an epoch is owed from number 1.
             accepted_wall: cx.now.wall,
             sparse: self.sparse.contains(&key.publisher),
-            forgotten,
+            forgotten: false,
             order_timeout: cx.shared.order_timeout,
             order_max_buffer: cx.shared.limits.order_max_buffer,
         };
         let mut lane = ActiveLane::new(cx.shared.spare.take(), config);
         lane.machine.raise_capacity(self.burst);
-        lane.machine.keep_stated();
         cx.shared.crowding.active += 1;
         lane.wants_conflicts = self.wants_conflicts;
         lane
@@ -111,9 +81,14 @@ impl Settings {
 pub(super) struct Lanes {
     subscription: SubscriptionId,
     settings: Settings,
-    live: LaneMap<LaneState>,
-    /// The lanes that have anything pending, or whose gap timers are paused.
+    table: LaneMap<LaneState>,
+    /// The lanes that do not rest, in the order in which they are examined. It may also have the
+    /// ids of removed lanes.
+    awake: VecDeque<LaneId>,
+    /// The lanes that have anything pending.
     busy: BTreeSet<LaneId>,
+    /// The range of the epochs that this run and the earlier ones have forgotten.
+    evicted: Evicted,
     pub(super) start: StreamStart,
     /// The size of the facts in all lanes.
     bytes: usize,
@@ -128,6 +103,14 @@ impl Lanes {
         burst: usize,
         shared: &mut Shared,
     ) -> Self {
+        let saved = request.resume.as_ref();
+        let evicted = Evicted(saved.and_then(|saved| saved.evicted()));
+        shared.has_evicted |= evicted.0.is_some();
+        let room = shared
+            .limits
+            .lanes
+            .saturating_add(shared.limits.resting_lanes);
+        let room = room.saturating_add(saved.map_or(0, |saved| saved.lanes().len()) + 1);
         Self {
             subscription: id,
             settings: Settings {
@@ -138,12 +121,40 @@ impl Lanes {
                 gives_way: request.history.is_some() || shared.limits.all_lanes_give_way(),
                 wants_conflicts: request.wants_conflicts,
             },
-            live: LaneMap::new(shared.limits.lanes, &mut shared.rng),
+            table: LaneMap::new(room, &mut shared.rng),
+            awake: VecDeque::new(),
+            evicted,
             busy: BTreeSet::new(),
             start: StreamStart::new(request),
             bytes: 0,
             ready: Load::default(),
         }
+    }
+
+    /// Adds a sequence of a saved position, whose last publication expires at `until`.
+    pub(super) fn restore(
+        &mut self,
+        shared: &mut Shared,
+        key: LaneKey,
+        saved: &LanePosition,
+        until: WallMs,
+    ) {
+        let id = self.table.find(&key).map(|(id, _)| id);
+        if let Some(id) = id.or_else(|| self.insert(shared, key))
+            && let Some((_, state)) = self.table.get_mut(id)
+        {
+            let (records, is_latest) =
+                (state.records_mut(), self.settings.mode == Mode::LatestOnly);
+            let open = if is_latest { &[][..] } else { &saved.untold };
+            records.resume(saved.epoch, saved.seq, open, until);
+            shared.ranges += records.get(saved.epoch).map_or(0, Record::extra_ranges);
+        }
+    }
+
+    fn insert(&mut self, shared: &mut Shared, key: LaneKey) -> Option<LaneId> {
+        let state = LaneState::Idle(Records::default(), Seen::SAVED);
+        (self.table.has_room() && shared.topics.retain(key.topic))
+            .then(|| self.table.insert(key, state))
     }
 
     /// Lets each blocked lane keep at least this many facts, from its next activation on.
@@ -156,18 +167,19 @@ impl Lanes {
         LaneRef { subscription, id }
     }
 
-    /// Finds an active or compact lane.
+    /// Finds a lane that does not rest.
     pub(super) fn find(&self, key: &LaneKey) -> Option<LaneId> {
-        self.live.find(key).map(|(id, _)| id)
-    }
-
-    fn owner(&self, key: &LaneKey) -> Owner {
-        (self.subscription, *key)
+        let (id, state) = self.table.find(key)?;
+        (!state.rests()).then_some(id)
     }
 
     /// Whether the lane exists, at rest or not.
-    pub(super) fn contains(&self, resting: &Resting, key: &LaneKey) -> bool {
-        self.live.find(key).is_some() || resting.ranks(self.owner(key)).next().is_some()
+    pub(super) fn contains(&self, key: &LaneKey) -> bool {
+        self.table.find(key).is_some()
+    }
+
+    pub(super) fn has_publisher(&self, publisher: &NodeId) -> bool {
+        self.table.has_publisher(publisher)
     }
 
     pub(super) fn holds_facts(&self) -> bool {
@@ -192,104 +204,63 @@ impl Lanes {
         self.settings.reads_history
     }
 
+    fn record(&self, key: &LaneKey, epoch: u64, seq: u64) -> Option<&Record> {
+        let is_sparse = epoch == 0 && self.settings.sparse.contains(&key.publisher);
+        (self.table.find(key)?.1.records()).of_fact(epoch, seq, is_sparse)
+    }
+
     /// Whether the lane has moved past this number.
-    pub(super) fn covers(&self, resting: &Resting, key: &LaneKey, epoch: u64, seq: u64) -> bool {
-        self.live_covers(key, epoch, seq) || self.resting_covers(resting, key, epoch, seq)
-    }
-
-    fn live_covers(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
-        self.live.find(key).is_some_and(|(_, state)| match state {
-            LaneState::Compact(lane) => lane.covers(epoch, seq),
-            LaneState::Active(lane) => lane.machine.covers(epoch, seq),
-        })
-    }
-
-    fn resting_covers(&self, resting: &Resting, key: &LaneKey, epoch: u64, seq: u64) -> bool {
-        (resting.get(self.owner(key), epoch)).is_some_and(|known| seq <= known.edge)
+    pub(super) fn covers(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
+        (self.record(key, epoch, seq)).is_some_and(|record| record.covers(seq))
     }
 
     /// Whether the lane has delivered this number or reported it as missing.
-    pub(super) fn is_reported(
-        &self,
-        resting: &Resting,
-        key: &LaneKey,
-        epoch: u64,
-        seq: u64,
-    ) -> bool {
-        let is_reported = self.live.find(key).is_some_and(|(_, state)| match state {
-            LaneState::Compact(lane) => lane.is_accounted_for(epoch, seq),
-            LaneState::Active(lane) => lane.machine.is_accounted_for(epoch, seq),
-        });
-        let known = || resting.get(self.owner(key), epoch);
-        is_reported || known().is_some_and(|known| known.is_accounted_for(seq))
+    pub(super) fn is_reported(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
+        (self.record(key, epoch, seq)).is_some_and(|record| record.is_reported(seq))
+    }
+
+    /// Whether the lane would take a fact with this number for a repeat.
+    pub(super) fn is_repeat(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
+        let Some(record) = self.record(key, epoch, seq) else {
+            return false;
+        };
+        let lane = self.table.find(key).and_then(|(_, state)| state.active());
+        record.has_had(seq) || lane.is_some_and(|it| it.machine.is_repeat(record.epoch, seq))
+    }
+
+    /// Whether the subscription may have had a sequence with this epoch, and forgotten it.
+    pub(super) fn may_have_evicted(&self, epoch: u64) -> bool {
+        self.evicted.may_include(epoch)
     }
 
     pub(super) fn is_latest_only(&self) -> bool {
         self.settings.mode == Mode::LatestOnly
     }
 
-    /// Whether a `latest_only` lane has had this fact in an epoch that it no longer tracks.
-    #[inline]
-    pub(super) fn has_passed_epoch(&self, resting: &Resting, fact: &Fact) -> bool {
-        let Offer { epoch, seq, .. } = fact.offer;
-        // An epoch that has taken over again keeps its outdated entry in `resting`.
-        self.is_latest_only()
-            && !fact.offer.anycast
-            && self.resting_covers(resting, &fact.key, epoch, seq)
-            && !self.live_covers(&fact.key, epoch, seq)
-    }
-
     /// How far each sequence has advanced, including those that carry over from an earlier run.
-    pub(super) fn positions<'a>(
-        &self,
-        shared: &'a Shared,
-        holes: Option<&Holes>,
-    ) -> LanePositions<'a> {
-        let progress = |key: &LaneKey, epoch, known: &RestingEpoch| {
-            let sequence = (key.publisher, shared.topics.name(key.topic), epoch);
-            let holes = holes.and_then(|holes| holes.of(sequence));
-            Progress {
-                sequence,
-                seq: known.edge,
-                open: self.open_numbers(known, holes),
-                until: known.until,
-            }
-        };
+    ///
+    /// For a subscription to history, the skipped numbers stay open, because another station's
+    /// backlog can still bring them after a restart.
+    pub(super) fn positions<'a>(&self, shared: &'a Shared) -> LanePositions<'a> {
         let mut all = Vec::new();
-        for (_, key, state) in self.live.iter() {
-            let epochs = state.resting_epochs();
-            all.extend(
-                epochs
-                    .iter()
-                    .map(|(epoch, known)| progress(key, *epoch, known)),
-            );
+        for (_, key, state) in self.table.iter() {
+            all.extend(state.all_records().filter_map(|record| {
+                Some(Progress {
+                    sequence: (key.publisher, shared.topics.name(key.topic), record.epoch),
+                    seq: record.edge()?,
+                    open: record.open(self.reads_history()).collect(),
+                    until: record.until,
+                })
+            }));
         }
-        let resting = shared.resting.of_subscription(self.subscription);
-        all.extend(resting.map(|(key, epoch, known)| progress(key, epoch, &known)));
-        LanePositions::new(all, shared.resting.evicted(self.subscription))
+        LanePositions::new(all, self.evicted)
     }
 
-    /// The sequence numbers that the subscription has passed but still delivers after the program
-    /// restarts. For a subscription to history they include the skipped ones, because another
-    /// station's backlog can still bring them.
-    fn open_numbers(&self, known: &RestingEpoch, holes: Option<&Ranges>) -> Vec<(u64, u64)> {
-        let room = match self.reads_history() {
-            true => MAX_UNREPORTED - known.unreported().len(),
-            false => 0,
-        };
-        let missing = known.missing().iter().rev().take(room);
-        let mut open = holes.cloned().unwrap_or_default();
-        for (first, last) in known.unreported().iter().chain(missing) {
-            open.insert(*first, *last);
-        }
-        open.as_slice().to_vec()
-    }
-
-    /// The lanes that have anything pending, or whose gap timers are paused.
+    /// The lanes that have anything pending.
     pub(super) fn busy(&self) -> impl Iterator<Item = &ActiveLane> {
         self.busy
             .iter()
-            .filter_map(|id| self.live.get(*id)?.active())
+            .filter_map(|id| self.table.get(*id)?.active())
     }
 
     pub(super) fn busy_ids(&self) -> Vec<LaneId> {
@@ -298,14 +269,14 @@ impl Lanes {
 
     /// Returns a lane if it is active.
     pub(super) fn get_mut(&mut self, id: LaneId) -> Option<(&LaneKey, &mut ActiveLane)> {
-        match self.live.get_mut(id)? {
+        match self.table.get_mut(id)? {
             (key, LaneState::Active(lane)) => Some((key, lane)),
-            (_, LaneState::Compact(_)) => None,
+            (_, LaneState::Idle(..)) => None,
         }
     }
 
-    /// Moves a compact lane past the next fact of its sequence, if `prepare` returns what the
-    /// caller then delivers. `prepare` runs only for such a fact.
+    /// Moves an idle lane past the next fact of its sequence, if `prepare` returns what the caller
+    /// then delivers. `prepare` runs only for such a fact.
     #[inline]
     pub(super) fn advance<T>(
         &mut self,
@@ -314,279 +285,257 @@ impl Lanes {
         fact: &Fact,
         prepare: impl FnOnce() -> Option<T>,
     ) -> Option<T> {
-        let (mut offer, date) = (fact.offer, fact.delivery.published_at());
-        if self.is_latest_only() {
-            offer.until = until_of_date(date);
-        }
-        if let Some((_, LaneState::Compact(lane))) = self.live.get_mut(id)
-            && lane.until() >= date
-            && let Some(next) = lane.after_next(now.mono, &offer)
-        {
-            let prepared = prepare()?;
-            *lane = next;
-            return Some(prepared);
-        }
-        None
+        let (_, LaneState::Idle(records, seen)) = self.table.get_mut(id)? else {
+            return None;
+        };
+        let dated = (&fact.offer, fact.delivery.published_at());
+        let prepared = records.pass_next(self.settings.mode, dated, prepare)?;
+        *seen = Seen(now.mono);
+        Some(prepared)
     }
 
     /// Returns a lane in its active form. Call `store` after changing it.
-    pub(super) fn activate(&mut self, cx: &mut Context<'_>, id: LaneId) -> Option<&mut ActiveLane> {
-        let (key, state) = self.live.get_mut(id)?;
-        if let LaneState::Compact(compact) = state {
-            let mut lane = self.settings.new_lane(cx, key, false);
-            lane.machine.expand(compact);
+    fn activate(&mut self, cx: &mut Context<'_>, id: LaneId) -> Option<&mut ActiveLane> {
+        let (key, state) = self.table.get_mut(id)?;
+        let counted = state.evictable();
+        if let LaneState::Idle(records, seen) = state {
+            let mut lane = self.settings.new_lane(cx, key);
+            lane.machine
+                .wake(cx.now.mono, mem::take(records), seen.recently());
+            lane.counted_records = counted;
             *state = LaneState::Active(lane);
         }
         self.get_mut(id).map(|(_, lane)| lane)
     }
 
     /// Finds, wakes or creates the lane of a fact. Returns `None` at `ClientLimits::lanes`.
+    #[inline]
     pub(super) fn open(&mut self, cx: &mut Context<'_>, fact: &Fact) -> Option<LaneId> {
-        let key = &fact.key;
-        if let Some(id) = self.find(key) {
-            return Some(id);
+        match self.table.find(&fact.key) {
+            Some((id, state)) if !state.rests() => Some(id),
+            _ if cx.shared.lanes >= cx.shared.limits.lanes => None,
+            found => {
+                let id = found.map(|(id, _)| id);
+                let id = id.or_else(|| self.insert(cx.shared, fact.key))?;
+                self.wake(cx, id, fact).map(|()| id)
+            }
         }
-        if cx.shared.lanes >= cx.shared.limits.lanes || !self.live.has_room() {
-            return None;
-        }
-        cx.shared.topics.retain(key.topic);
-        cx.shared.lanes += 1;
-        let lane = self.wake(cx, fact);
-        Some(self.live.insert(*key, LaneState::Active(lane)))
     }
 
-    /// Creates a lane. If it was resting, this restores its leading epoch, which is normally the
-    /// publisher's latest. `follow` brings the others back.
-    fn wake(&self, cx: &mut Context<'_>, fact: &Fact) -> Box<ActiveLane> {
-        let (owner, Offer { epoch, seq, .. }) = (self.owner(&fact.key), fact.offer);
-        let Shared {
-            resting, topics, ..
-        } = cx.shared;
-        let mut take_leading = || {
-            let (_, epoch) = resting.ranks(owner).max()?;
-            Some((epoch, resting.remove(topics, owner, epoch)?))
-        };
-        let leading = take_leading();
-        // `follow` does not restore epochs in `latest_only` or for a publisher without epochs, so
-        // such a lane needs its second epoch now.
-        let is_on_its_own = epoch == 0 || self.is_latest_only();
-        let next = is_on_its_own.then(take_leading).flatten();
-        if let Some((leading, _)) = &leading {
-            resting.mark_superseded(owner, *leading);
+    /// Activates a lane that is new or has rested.
+    fn wake(&mut self, cx: &mut Context<'_>, id: LaneId, fact: &Fact) -> Option<()> {
+        cx.shared.lanes += 1;
+        if self.awake.len() > 2 * self.table.len() + CANDIDATES {
+            self.awake.retain(|id| self.table.get(*id).is_some());
         }
+        self.awake.push_back(id);
+        let Offer { epoch, seq, .. } = fact.offer;
+        let may_be_evicted = self.may_be_evicted(fact);
+        let machine = &mut self.activate(cx, id)?.machine;
         // A publisher without epochs has restarted if it repeats a number after a long silence.
-        let has_restarted = leading.as_ref().is_some_and(|(leading, known)| {
-            let is_after = known.until < fact.delivery.published_at();
-            epoch == 0 && EpochGuess::made_up(*leading) && seq <= known.edge && is_after
-        });
-        let is_unknown = has_restarted || leading.is_none() && self.may_be_evicted(resting, fact);
-        let forgotten = is_on_its_own && is_unknown && seq > 1 && !fact.offer.anycast;
-        let mut lane = self.settings.new_lane(cx, &fact.key, forgotten);
-        match &leading {
-            Some((epoch, _)) if has_restarted => {
-                let next = next.map_or(0, |(next, _)| next);
-                lane.machine.begin_after(*epoch, next);
-            }
-            Some((epoch, known)) => {
-                let next = next.as_ref().map(|(epoch, known)| (*epoch, known));
-                lane.machine.wake_with(cx.now, (*epoch, known), next);
-            }
-            None => {}
+        let has_restarted = |leader: &Record| {
+            let is_after = leader.until < fact.delivery.published_at();
+            EpochGuess::made_up(leader.epoch) && leader.covers(seq) && is_after
+        };
+        let leader = machine.records.get(machine.records.leader);
+        if epoch == 0 && !fact.offer.anycast && leader.map_or(may_be_evicted, has_restarted) {
+            machine.forget_guesses(seq > 1);
         }
-        lane
+        Some(())
     }
 
     /// Whether a fact whose epoch is unknown may continue a sequence that was evicted.
-    fn may_be_evicted(&self, resting: &Resting, fact: &Fact) -> bool {
-        // For a live fact, `copy_possible` says that deduplication may have evicted it early. Even
-        // number 1 may then have been delivered before.
+    fn may_be_evicted(&self, fact: &Fact) -> bool {
+        // For a live fact, `copy_possible` says that the table of hashes has or has had its number.
+        // Even number 1 may then have been delivered before.
         let may_be_copy = fact.offer.copy_possible && !fact.delivery.historic;
-        let evicted = resting.evicted(self.subscription);
-        (fact.offer.seq > 1 || may_be_copy) && evicted.may_include(fact.offer.epoch)
+        (fact.offer.seq > 1 || may_be_copy) && self.may_have_evicted(fact.offer.epoch)
     }
 
-    /// Returns the active form of a lane, which tracks the epoch of `fact`. Then call `store`.
+    /// Returns the active form of a lane, which has a record for `fact`. Then call `store`. Its gap
+    /// timers pause during a replay, or while the subscription `is_behind`.
     ///
-    /// Fails with `Busy` if the lane is too full to begin that epoch. `None` if there is no lane.
+    /// Returns `None` if the lane is too full to begin that epoch.
     pub(super) fn follow(
         &mut self,
         cx: &mut Context<'_>,
         id: LaneId,
         fact: &Fact,
-    ) -> Option<Result<&mut ActiveLane, Busy>> {
-        let (owner, epoch) = (self.owner(&fact.key), fact.offer.epoch);
-        if fact.offer.anycast || !self.activate(cx, id)?.machine.lacks(epoch) {
-            return self.activate(cx, id).map(Ok);
-        }
-        let Shared {
-            resting,
-            topics,
-            limits,
-            ..
-        } = cx.shared;
-        let known = resting.get(owner, epoch);
-        let past = match known.as_deref() {
-            Some(known) => Past::Known(known),
-            None if self.may_be_evicted(resting, fact) => Past::Evicted,
-            None => Past::New {
-                at_one: self.start.owes_from_one(cx.now.wall, fact),
-            },
+        is_behind: bool,
+    ) -> Option<&mut ActiveLane> {
+        let (now, epoch) = (cx.now, fact.offer.epoch);
+        let beginning = if self.may_be_evicted(fact) {
+            Beginning::Evicted
+        } else if self.start.owes_from_one(now.wall, fact) {
+            Beginning::AtOne
+        } else {
+            Beginning::Anywhere
         };
-        let (_, lane) = self.get_mut(id)?;
-        match lane.machine.follow(cx.now, epoch, past, limits.lane_epochs) {
-            Ok(replaced) => {
-                resting.remove(topics, owner, epoch);
-                if let Some(replaced) = replaced {
-                    resting.insert(topics, owner, replaced, false);
-                }
-                Some(Ok(lane))
-            }
-            Err(Busy) => Some(Err(Busy)),
+        let max_orders = cx.shared.limits.lane_epochs;
+        let is_behind = is_behind || cx.host.is_replaying(self.subscription);
+        let lane = self.activate(cx, id)?;
+        if is_behind {
+            lane.machine.replay_progress(now);
         }
+        let is_stated = epoch != 0 && !fact.offer.anycast;
+        (!is_stated || lane.machine.follow(now, epoch, max_orders, beginning)).then_some(lane)
     }
 
-    /// Updates the byte budget and the timer of a changed lane, and compacts the lane if possible.
+    /// Updates the shared counts and the timer of a changed lane, which becomes idle if it can.
     pub(super) fn store(&mut self, cx: &mut Context<'_>, id: LaneId) {
         let timer = Timer::Lane(self.reference(id));
-        let Some((key, state)) = self.live.get_mut(id) else {
+        let Some((key, state @ LaneState::Active(_))) = self.table.get_mut(id) else {
             return;
         };
+        let (evictable, shared) = (state.evictable(), &mut *cx.shared);
         let LaneState::Active(lane) = state else {
             return;
         };
-        while let Some(displaced) = lane.machine.take_displaced() {
-            let (owner, shared) = ((self.subscription, *key), &mut *cx.shared);
-            (shared.resting).insert(&mut shared.topics, owner, displaced, false);
-        }
+        shared.resting =
+            shared.resting + evictable - mem::replace(&mut lane.counted_records, evictable);
+        shared.ranges = (shared.ranges).wrapping_add_signed(lane.machine.take_added_ranges());
         let before = mem::replace(&mut lane.charged, lane.bytes);
         self.bytes = self.bytes + lane.bytes - before;
         let ready = lane.ready();
         self.ready += ready;
         self.ready -= mem::replace(&mut lane.counted_ready, ready);
-        cx.shared
-            .bytes
-            .resize(Some(key.publisher), before, lane.bytes);
-        let is_idle = lane.machine.rest_at().is_some();
-        let must_shrink = is_idle && cx.shared.crowding.is_crowded();
-        if must_shrink {
-            // The lane's next fact pauses its timers again.
-            lane.machine.replay_end(cx.now);
-        }
-        let crowding = &mut cx.shared.crowding;
-        crowding.waiting -= usize::from(lane.is_waiting);
+        shared.bytes.resize(Some(key.publisher), before, lane.bytes);
+        shared.crowding.waiting -= usize::from(lane.is_waiting);
         lane.is_waiting = lane.machine.is_waiting();
-        crowding.waiting += usize::from(lane.is_waiting);
-        let is_busy = !is_idle || lane.machine.is_paused();
+        shared.crowding.waiting += usize::from(lane.is_waiting);
+        let is_busy = lane.machine.rest_at().is_none();
         if mem::replace(&mut lane.is_busy, is_busy) != is_busy {
             match is_busy {
                 true => self.busy.insert(id),
                 false => self.busy.remove(&id),
             };
         }
-        if let Some(compact) = lane.machine.compact() {
-            crowding.active -= 1;
-            // A compact lane needs no timer, because the sweep retires it.
-            cx.shared.timers.set(timer, &mut lane.timer, None);
-            if let LaneState::Active(lane) = mem::replace(state, LaneState::Compact(compact)) {
-                cx.shared.spare.get_or_insert(lane);
-            }
+        match lane.machine.poll_timeout() {
+            // The timer may fire early. Otherwise every fact would have to move it.
+            Some(due) => shared.timers.advance(timer, &mut lane.timer, Some(due)),
+            None => shared.timers.set(timer, &mut lane.timer, None),
+        }
+        if is_busy {
             return;
         }
-        // Rest early only if the resting table is at least as large as the table of lanes.
-        // Otherwise it would evict sequences for which the lanes still have room.
-        let limits = &cx.shared.limits;
-        if must_shrink
-            && limits.resting_lanes >= limits.lanes
-            && !lane.machine.has_transient_state()
-        {
-            return self.rest(cx, id, false);
+        // The lane's next fact pauses its timers again.
+        lane.machine.replay_end(cx.now);
+        let may_shrink = shared.crowding.is_crowded() && !lane.machine.is_guessing();
+        if may_shrink || !lane.machine.knows_more() {
+            let seen = Seen(lane.machine.last_seen());
+            match lane.machine.records.list.count() == 0 && shared.lanes > FEW_LANES {
+                true => self.remove(shared, id),
+                false => self.make_idle(shared, id, seen),
+            }
         }
-        // A lane that was blocked for long is overdue, but `poll_item` must not make a timer due.
-        let soon = cx.now.mono.saturating_add(Duration::from_micros(1));
-        let retire_at = || lane.machine.rest_at().map(|at| at.max(soon));
-        let deadline = lane.machine.poll_timeout().or_else(retire_at);
-        // The timer may fire early. Otherwise every fact would have to move it.
-        cx.shared.timers.advance(timer, &mut lane.timer, deadline);
     }
 
-    /// Lets a lane rest if it has been silent for long enough.
-    pub(super) fn retire(&mut self, cx: &mut Context<'_>, id: LaneId) {
-        match self
-            .get_mut(id)
-            .map(|(_, lane)| lane.machine.may_rest(cx.now))
-        {
-            Some(true) => self.rest(cx, id, false),
-            _ => self.store(cx, id),
+    /// Leaves only a lane's records. Its reorder buffer is lost, unless it is empty.
+    fn make_idle(&mut self, shared: &mut Shared, id: LaneId, seen: Seen) {
+        let timer = Timer::Lane(self.reference(id));
+        let Some((key, state)) = self.table.get_mut(id) else {
+            return;
+        };
+        shared.lanes -= usize::from(!state.rests() && seen.recently().is_none());
+        shared.resting -=
+            (state.active()).map_or_else(|| state.evictable(), |it| it.counted_records);
+        let idle = LaneState::Idle(mem::take(state.records_mut()), seen);
+        shared.resting += idle.evictable();
+        if let LaneState::Active(mut lane) = mem::replace(state, idle) {
+            shared.crowding.active -= 1;
+            shared.timers.set(timer, &mut lane.timer, None);
+            if !lane.is_busy {
+                shared.spare.get_or_insert(lane);
+                return;
+            }
+            self.busy.remove(&id);
+            shared.crowding.waiting -= usize::from(lane.is_waiting);
+            self.bytes -= lane.charged;
+            self.ready -= lane.counted_ready;
+            shared.bytes.resize(Some(key.publisher), lane.charged, 0);
+        }
+    }
+
+    fn rest(&mut self, shared: &mut Shared, id: LaneId) {
+        match self.table.get(id).map(|lane| lane.records().list.count()) {
+            Some(0) => self.remove(shared, id),
+            _ => self.make_idle(shared, id, Seen::SILENT),
         }
     }
 
     /// Lets an old lane rest that holds nothing, and returns whether there was one.
-    pub(super) fn retire_oldest(&mut self, cx: &mut Context<'_>) -> bool {
-        let oldest = self.live.scan_oldest(CANDIDATES, LaneState::rest_at);
-        oldest.map(|id| self.rest(cx, id, false)).is_some()
+    pub(super) fn retire_oldest(&mut self, shared: &mut Shared) -> bool {
+        let count = self.awake.len().min(CANDIDATES);
+        for _ in 0..self.awake.len().div_ceil(CANDIDATES) {
+            let age = |at: usize| Some((self.table.get(self.awake[at])?.rest_at()?, at));
+            let oldest = (0..count).filter_map(age).min();
+            if let Some(id) = oldest.and_then(|(_, at)| self.awake.remove(at)) {
+                self.awake.rotate_left(count - 1);
+                self.rest(shared, id);
+                return true;
+            }
+            self.awake.rotate_left(count);
+        }
+        false
     }
 
-    /// Lets the silent compact lanes rest.
+    /// Lets the silent lanes rest. Examines up to `budget` of them.
     pub(super) fn sweep(&mut self, cx: &mut Context<'_>, budget: usize) {
-        let now = cx.now;
-        let silent = |state: &_| matches!(state, LaneState::Compact(l) if l.rest_at() <= now.mono);
-        for id in self.live.scan(budget, silent) {
-            self.rest(cx, id, false);
-        }
-    }
-
-    /// Moves a lane's epochs to the resting table. With `is_saved`, they are part of the position
-    /// of an ended subscription, and are never evicted.
-    fn rest(&mut self, cx: &mut Context<'_>, id: LaneId, is_saved: bool) {
-        if let Some((&key, state)) = self.live.get_mut(id) {
-            let (owner, shared) = ((self.subscription, key), &mut *cx.shared);
-            for epoch in state.resting_epochs() {
-                (shared.resting).insert(&mut shared.topics, owner, epoch, is_saved);
-            }
-        }
-        self.remove(cx, id);
-    }
-
-    /// Removes all lanes. With `keeps_positions`, the reader can still commit while it drains its
-    /// stream. A lane with blocked output has no known position, so the next run may repeat its
-    /// facts.
-    pub(super) fn clear(&mut self, cx: &mut Context<'_>, keeps_positions: bool) {
-        for id in self.live.scan(usize::MAX, |_| true) {
-            match self.get_mut(id).filter(|(_, lane)| lane.machine.is_ready()) {
-                None if keeps_positions => self.rest(cx, id, true),
-                None => self.remove(cx, id),
-                Some((&key, _)) => {
-                    let shared = &mut *cx.shared;
-                    (shared.resting).remove_lane(&mut shared.topics, self.owner(&key));
-                    self.remove(cx, id);
-                }
-            }
-        }
-        if !keeps_positions {
-            cx.shared.forget(self.subscription);
-        }
-    }
-
-    fn remove(&mut self, cx: &mut Context<'_>, id: LaneId) {
-        let timer = Timer::Lane(self.reference(id));
-        let Some((key, state)) = self.live.remove(id) else {
-            return;
+        let is_silent = |state: &LaneState| match state.active() {
+            Some(lane) if lane.machine.is_guessing() => lane.machine.is_expired(cx.now),
+            _ => state.rest_at().is_some_and(|at| at <= cx.now.mono),
         };
-        if let LaneState::Active(mut lane) = state {
-            self.busy.remove(&id);
-            cx.shared.crowding.active -= 1;
-            cx.shared.crowding.waiting -= usize::from(lane.is_waiting);
-            self.bytes -= lane.charged;
-            self.ready -= lane.counted_ready;
-            cx.shared.bytes.resize(Some(key.publisher), lane.charged, 0);
-            cx.shared.timers.set(timer, &mut lane.timer, None);
+        for _ in 0..budget.min(self.awake.len()) {
+            let Some(id) = self.awake.pop_front() else {
+                break;
+            };
+            match self.table.get(id).map(is_silent) {
+                Some(true) => self.rest(cx.shared, id),
+                Some(false) => self.awake.push_back(id),
+                None => {}
+            }
         }
-        cx.shared.lanes -= 1;
-        cx.shared.topics.release(key.topic);
+        self.awake.shrink_to(2 * self.awake.len());
     }
 
-    pub(super) fn memory(&self) -> usize {
-        let active = self.live.iter().filter_map(|(.., state)| state.active());
-        self.live.memory() + active.map(ActiveLane::memory).sum::<usize>()
+    /// Removes all lanes. With `keeps_positions`, their records stay, so that the reader can still
+    /// commit while it drains its stream. A lane with blocked output has no known position, so the
+    /// next run may repeat its facts.
+    pub(super) fn clear(&mut self, shared: &mut Shared, keeps_positions: bool) {
+        self.awake = VecDeque::new();
+        for id in Vec::from_iter(self.table.iter().map(|(id, ..)| id)) {
+            let is_blocked = self
+                .get_mut(id)
+                .is_some_and(|(_, it)| it.machine.is_ready());
+            match keeps_positions && !is_blocked {
+                true => self.make_idle(shared, id, Seen::SAVED),
+                false => self.remove(shared, id),
+            }
+        }
+    }
+
+    fn remove(&mut self, shared: &mut Shared, id: LaneId) {
+        self.make_idle(shared, id, Seen::SAVED);
+        if let Some((key, state)) = self.table.remove(id) {
+            shared.ranges -= state.all_records().map(Record::extra_ranges).sum::<usize>();
+            shared.topics.release(key.topic);
+        }
+    }
+
+    /// The number of lanes, at rest or not.
+    pub(super) fn len(&self) -> usize {
+        self.table.len()
+    }
+
+    /// The bytes of the lanes that rest, and of the others.
+    pub(super) fn memory(&self) -> [usize; 2] {
+        let resting = self.table.iter().filter(|(.., lane)| lane.rests()).count();
+        let share = self.table.memory() / self.len().max(1) * resting;
+        let mut bytes = [share, self.table.memory() - share];
+        bytes[1] += self.awake.capacity() * size_of::<LaneId>();
+        for (.., lane) in self.table.iter() {
+            bytes[usize::from(!lane.rests())] += lane.memory();
+        }
+        bytes
     }
 }

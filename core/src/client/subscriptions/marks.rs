@@ -20,14 +20,15 @@ use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 use super::eviction::{self, Candidate, Evicted};
-use super::holes::{MAX_HOLES, Ranges, merge};
-use super::lane_positions::{self, saved_sequences};
+use super::lane_positions::{self, MAX_HOLES, saved_sequences};
 use super::withheld::Withheld;
 use crate::NodeId;
 use crate::api::delivery::Delivery;
 use crate::api::notice::{Item, Notice, SequenceId};
 use crate::base::time::{Now, WallMs};
+use crate::collections::list::{HeapList, List};
 use crate::collections::sorted_list::SortedList;
+use crate::inbound::record::{Span, Spans};
 use crate::wire::{LIFETIME_MS, LaneView, Positions, StationPosition};
 
 /// The most ranges of passed numbers per sequence. Further numbers stay open as holes.
@@ -36,6 +37,8 @@ const MAX_PASSED: usize = 16;
 /// The holes that each sequence adds to the limit. Joining a fleet leaves one in every sequence,
 /// and so does an outage.
 const HOLES_PER_SEQUENCE: usize = 2;
+
+type Ranges = HeapList<Span>;
 
 /// The numbers of one sequence that the reader has had.
 #[derive(Clone, Debug, Default)]
@@ -49,7 +52,7 @@ impl Mark {
     /// Moves the edge to `seq`. The numbers on the way, including `seq`, become a hole.
     fn reach(&mut self, seq: u64) {
         if seq > self.edge {
-            self.holes.insert(self.edge + 1, seq);
+            self.holes.include(self.edge + 1, seq);
             self.edge = seq;
         }
     }
@@ -58,7 +61,7 @@ impl Mark {
         self.reach(seq.saturating_sub(1));
         match seq > self.edge {
             true => self.edge = seq,
-            false => self.holes.remove(seq),
+            false => self.holes.exclude(seq),
         }
     }
 }
@@ -94,14 +97,16 @@ impl Sequence {
     #[inline]
     fn absorb_passed(&mut self) {
         while let Some(passed) = &mut self.passed
-            && let Some((_, last)) = passed.take_first_up_to(self.read.edge + 1)
+            && let Some(&(first, last)) = passed.first_from(0)
+            && first <= self.read.edge + 1
         {
+            passed.delete(last);
             self.read.edge = self.read.edge.max(last);
         }
     }
 
     fn holes(&self) -> usize {
-        self.read.holes.len()
+        self.read.holes.count()
     }
 
     /// Includes the spare capacity of the list.
@@ -119,7 +124,6 @@ type Key<'a> = (NodeId, &'a [u8], u64);
 pub(super) struct Marks {
     /// The sequences, sorted as in the saved state.
     sequences: SortedList<Sequence>,
-    len: usize,
     limit: usize,
     evicted: Evicted,
     /// The number of holes in all `read` marks.
@@ -143,7 +147,7 @@ impl Marks {
             let key = (lane.publisher, lane.topic.as_bytes(), lane.epoch);
             marks.change(key, until, |mark| {
                 mark.edge = lane.seq;
-                mark.holes = Ranges::of(&lane.untold);
+                (lane.untold.iter()).for_each(|(first, last)| mark.holes.include(*first, *last));
             });
         }
         marks.commit();
@@ -189,8 +193,7 @@ impl Marks {
             return Some((first, last));
         };
         let Mark { edge, holes } = &sequence.read;
-        let holes = &holes.as_slice()[holes.as_slice().partition_point(|hole| hole.1 < first)..];
-        let (from, to) = match holes.first() {
+        let (from, to) = match holes.first_from(first) {
             Some(&(from, to)) if to < *edge => (from, to),
             Some(&(from, _)) => (from, last),
             None => (edge + 1, last),
@@ -199,7 +202,7 @@ impl Marks {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.len
+        self.sequences.len()
     }
 
     pub(super) fn may_have_evicted(&self, epoch: u64) -> bool {
@@ -243,8 +246,8 @@ impl Marks {
                     sequence.read.pass(seq);
                 } else {
                     let passed = sequence.passed.get_or_insert_default();
-                    if passed.len() < MAX_PASSED {
-                        passed.insert(seq, seq);
+                    if passed.count() < MAX_PASSED {
+                        passed.include(seq, seq);
                     }
                 }
             });
@@ -266,18 +269,15 @@ impl Marks {
     #[inline]
     fn update(&mut self, key: Key<'_>, until: WallMs, change: impl FnOnce(&mut Sequence, u64)) {
         let (publisher, topic, epoch) = key;
-        let new = || {
-            self.len += 1;
-            Sequence {
-                publisher,
-                topic: str::from_utf8(topic).unwrap_or_default().into(),
-                epoch,
-                read: Mark::default(),
-                committed: Mark::default(),
-                generation: self.generation.wrapping_sub(1),
-                passed: None,
-                until,
-            }
+        let new = || Sequence {
+            publisher,
+            topic: str::from_utf8(topic).unwrap_or_default().into(),
+            epoch,
+            read: Mark::default(),
+            committed: Mark::default(),
+            generation: self.generation.wrapping_sub(1),
+            passed: None,
+            until,
         };
         let sequence = self
             .sequences
@@ -287,17 +287,25 @@ impl Marks {
         change(sequence, self.generation);
         sequence.absorb_passed();
         self.holes += sequence.holes();
-        if self.len > self.limit {
+        if self.len() > self.limit {
             self.evict();
         }
-        let max_holes = MAX_HOLES + HOLES_PER_SEQUENCE * self.len;
+        let max_holes = MAX_HOLES + HOLES_PER_SEQUENCE * self.len();
         if self.holes > max_holes {
-            let all = self.sequences.iter_mut();
-            self.holes = merge(
-                all.map(|sequence| &mut sequence.read.holes),
-                self.holes,
-                max_holes,
-            );
+            self.merge_holes(max_holes / 4 * 3);
+        }
+    }
+
+    /// Merges the lowest holes of the first sequences, until `keep` remain.
+    #[cold]
+    fn merge_holes(&mut self, keep: usize) {
+        for Sequence { read, .. } in self.sequences.iter_mut() {
+            let count = (self.holes.saturating_sub(keep)).min(read.holes.count().saturating_sub(1));
+            let (lowest, last) = (read.holes.spans().next(), read.holes.spans().nth(count));
+            if let Some((lowest, last)) = lowest.zip(last) {
+                read.holes.include(lowest.0, last.1);
+                self.holes -= count;
+            }
         }
     }
 
@@ -309,12 +317,12 @@ impl Marks {
                 Candidate::new(of.epoch, of.read.edge, of.until),
             )
         });
-        let count = eviction::excess(self.len, self.limit);
+        let count = eviction::excess(self.len(), self.limit);
         let mut chosen = eviction::choose(candidates, count).into_iter();
         self.sequences.retain(|sequence| {
             let is_chosen = chosen.next() == Some(true);
             if is_chosen {
-                (self.len, self.holes) = (self.len - 1, self.holes - sequence.holes());
+                self.holes -= sequence.holes();
                 self.evicted.add(sequence.epoch);
             }
             !is_chosen
@@ -334,20 +342,23 @@ impl Marks {
 
     /// Encodes the position of the last commit.
     pub(super) fn encode(&self, stations: Vec<StationPosition>, proofs: &[u8]) -> Vec<u8> {
-        let lanes = self.sequences.iter().filter_map(|sequence| {
+        let saved = self.sequences.iter().filter_map(|sequence| {
             let mark = match sequence.generation == self.generation {
                 true => &sequence.committed,
                 false => &sequence.read,
             };
+            (mark.edge > 0 && lane_positions::is_stated(sequence.epoch)).then_some((sequence, mark))
+        });
+        let holes = Vec::from_iter(saved.clone().flat_map(|(_, mark)| mark.holes.spans()));
+        let lanes = saved.scan(&holes[..], |holes, (sequence, mark)| {
             let lane = LaneView {
                 publisher: &sequence.publisher,
                 topic: &sequence.topic,
                 epoch: sequence.epoch,
                 seq: mark.edge,
-                untold: mark.holes.as_slice(),
+                untold: holes.split_off(..mark.holes.count())?,
             };
-            let is_saved = lane.seq > 0 && lane_positions::is_stated(lane.epoch);
-            is_saved.then_some((lane, sequence.until))
+            Some((lane, sequence.until))
         });
         lane_positions::encode(lanes, self.evicted, stations, proofs)
     }

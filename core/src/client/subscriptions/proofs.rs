@@ -238,7 +238,7 @@ impl Received for Had<'_> {
         let is_reported = |seq| {
             topic.is_some_and(|topic| {
                 let key = LaneKey { publisher, topic };
-                (self.lanes).is_reported(&self.shared.resting, &key, range.epoch, seq)
+                (self.lanes).is_reported(&key, range.epoch, seq)
             })
         };
         if self.marks.may_have_evicted(range.epoch) {

@@ -9,7 +9,6 @@ use alloc::vec::Vec;
 use super::active_lane::ActiveLane;
 use super::budget::ByteBudget;
 use super::crowding::Crowding;
-use super::resting::Resting;
 use super::topics::Topics;
 use super::types::{Host, LaneRef};
 use crate::SubscriptionId;
@@ -26,7 +25,7 @@ pub(super) enum Timer {
     Gap(SubscriptionId),
     /// A reader has not emptied its queue during its pause.
     Grace(SubscriptionId),
-    /// A gap has timed out, or the lane has fallen silent.
+    /// A gap has timed out, or a `Conflict` notice is due.
     Lane(LaneRef),
     /// A proof may lack facts, or be overdue.
     Proofs(SubscriptionId),
@@ -41,10 +40,15 @@ pub(super) struct Shared {
     pub(super) timers: Deadlines<Timer>,
     /// The subscriptions whose input pauses briefly for their readers.
     pub(super) in_grace: Vec<SubscriptionId>,
-    /// The number of active and compact lanes.
+    /// The number of lanes that do not rest.
     pub(super) lanes: usize,
     pub(super) crowding: Crowding,
-    pub(super) resting: Resting,
+    /// The number of records that can be evicted.
+    pub(super) resting: usize,
+    /// The open ranges of all records, without the first of each.
+    pub(super) ranges: usize,
+    /// Whether any subscription has forgotten a sequence, in this run or an earlier one.
+    pub(super) has_evicted: bool,
     /// Storage for the next lane that becomes active, so that a fact in order allocates nothing.
     pub(super) spare: Option<Box<ActiveLane>>,
     /// The source of hash keys.
@@ -62,15 +66,12 @@ impl Shared {
             in_grace: Vec::new(),
             lanes: 0,
             crowding: Crowding::default(),
-            resting: Resting::new(limits.resting_lanes),
+            resting: 0,
+            ranges: 0,
+            has_evicted: false,
             spare: None,
             rng,
         }
-    }
-
-    /// Forgets the resting sequences of a subscription.
-    pub(super) fn forget(&mut self, id: SubscriptionId) {
-        self.resting.remove_subscription(&mut self.topics, id);
     }
 
     pub(super) fn context<'a>(&'a mut self, host: &'a mut dyn Host) -> Context<'a> {

@@ -37,7 +37,7 @@ struct Topic {
     name: Box<str>,
     audience: Arc<Audience>,
     generation: u32,
-    /// One for each lane, each resting sequence and each publication in progress.
+    /// One for each lane and each publication in progress.
     references: u32,
 }
 

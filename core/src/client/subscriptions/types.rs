@@ -155,18 +155,6 @@ pub(crate) struct TopicId {
 }
 arena_handle!(TopicId);
 
-impl TopicId {
-    /// The lowest and the greatest id.
-    pub(super) const BOUNDS: [Self; 2] = [Self::filled(0), Self::filled(u32::MAX)];
-
-    const fn filled(part: u32) -> Self {
-        Self {
-            index: part,
-            generation: part,
-        }
-    }
-}
-
 /// A lane within its subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LaneId {
@@ -215,6 +203,8 @@ pub(crate) struct Fact {
     pub(crate) is_last: bool,
     /// Whether the duplicate table may have forgotten the fact before the wall clock was set back.
     pub(crate) may_have_expired: bool,
+    /// Whether it came on the only path from its publisher, so that no lower number will follow.
+    pub(crate) is_in_order: bool,
 }
 
 impl Fact {
@@ -241,6 +231,7 @@ impl Fact {
             deadline: delivery.expires_at(),
             is_last: false,
             may_have_expired: false,
+            is_in_order: false,
             delivery,
         }
     }

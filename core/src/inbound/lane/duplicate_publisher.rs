@@ -71,17 +71,9 @@ impl DuplicatePublisher {
         (!self.reported && a.active && b.active).then(|| a.epoch.max(b.epoch))
     }
 
-    /// Whether any live fact has been recorded.
     #[cfg(feature = "alloc")]
-    pub(super) fn has_seen_live(&self) -> bool {
-        self.counters.iter().any(Option::is_some)
-    }
-
-    /// Whether there is no counter other than the one that the arguments describe.
-    #[cfg(feature = "alloc")]
-    pub(super) fn knows_only(&self, last_seen: Instant, epoch: u64, highest: u64) -> bool {
-        let mut known = self.counters.iter().flatten();
-        known.all(|one| (one.last_seen, one.epoch, one.highest) == (last_seen, epoch, highest))
+    pub(super) fn has_two(&self) -> bool {
+        self.counters.iter().all(Option::is_some)
     }
 
     pub(super) fn mark_reported(&mut self) {

@@ -1,41 +1,32 @@
-//! Lets a reorder buffer (a *lane*) handle the restarts of its publisher in bounded memory. Each
-//! restart begins a new *epoch*, whose messages (*facts*) are numbered from 1 again and can
-//! overtake those of the old one. This file decides which epochs the lane keeps track of.
+//! Lets a reorder buffer (a *lane*) handle the restarts of its publisher. Each restart begins a new
+//! *epoch*, whose messages (*facts*) are numbered from 1 again and can overtake those of the old
+//! one. This file gives each epoch its record, and lends it an order in which its facts can wait.
 //!
-//! On its own, a lane orders two epochs and keeps a summary of a third. Of the epochs that it has
-//! forgotten, it remembers only the greatest, which is the one that began last.
+//! The first fact of an epoch causes `Restarted`, or `Resynced` if the lane may have known the
+//! epoch and forgotten it. Facts of any epoch but the *leader*, which is the greatest, are late.
 //!
-//! A further epoch takes the place of a tracked one, which first releases its facts and reports its
-//! missing ones as `Skipped`. The application then gets `Restarted`, or `Resynced` if the lane may
-//! have known the epoch and forgotten it. Facts of any epoch but the greatest are marked late.
+//! An epoch needs an order only while it brings facts. If none is free, the one that was used least
+//! recently releases its facts, and reports its missing ones as `Skipped`. The leader never has to.
 //! Without room for the notices, `track` changes nothing and the caller must poll.
+//!
+//! A lane on fixed storage has three records. Of the epochs that it has forgotten, it remembers
+//! only the greatest.
 
-use super::{
-    EpochGuess, History, Lane, LaneNotice, Mode, NOTICES_PER_CALL, OrderSlot, RangeSet,
-    TrackedEpoch,
-};
-use crate::base::time::{Instant, WallMs};
+use super::{EpochGuess, Lane, LaneNotice, Mode, NOTICES_PER_CALL, Order, Record, Slots};
+use crate::base::time::WallMs;
+use crate::collections::list::List;
+use crate::inbound::epoch_guess::FIRST_REAL_EPOCH;
 use crate::wire::SKEW_MS;
 
-/// How an epoch enters a lane.
-pub(super) enum Beginning {
-    /// The lane has not seen the epoch, or has only a summary of it. It reports `Restarted`.
-    Other(History),
-    /// The lane may have forgotten the epoch. It reports `Resynced`.
-    Evicted(History),
-    /// The epoch continues without a notice. Its publications expire at this time.
-    #[cfg(feature = "alloc")]
-    Known(History, WallMs),
-}
-
-impl Beginning {
-    /// A new epoch. With `at_one` it expects number 1, and otherwise it joins at its first facts.
-    pub(super) fn new(at_one: bool) -> Self {
-        Self::Other(match at_one {
-            true => History::starting_at(1),
-            false => History::default(),
-        })
-    }
+/// How the lane begins an epoch of which it has no record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Beginning {
+    /// The reader is owed all of its facts.
+    AtOne,
+    /// The reader joins it at its first facts.
+    Anywhere,
+    /// Like `Anywhere`, but the reader may have had it before, and gets `Resynced`.
+    Evicted,
 }
 
 /// Whether a subscription that is complete from `since` on should get all messages of this epoch,
@@ -50,157 +41,123 @@ pub fn is_owed_from_one(epoch: u64, published_at: Option<WallMs>, since: WallMs)
         && published_at.is_none_or(|date| date > joined)
 }
 
-impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T, S> {
-    /// Returns the index of `epoch` and starts to track it if necessary. Returns `None` if the
-    /// caller must poll first.
+impl<T, S: Slots<T>> Lane<T, S> {
+    /// Returns the index of the order that serves `epoch`, and finds it one if necessary. Returns
+    /// `None` if the caller must poll first.
     pub(super) fn track(&mut self, epoch: u64) -> Option<usize> {
         if let Some(index) = self.index_of(epoch) {
             return Some(index);
         }
-        if !self.can_track() {
-            return None;
-        }
-        let index = self.next_index();
-        let (date, since) = (self.knowledge.published_at, self.config.accepted_wall);
-        let beginning = match self.replaced.take_if(|replaced| replaced.0 == epoch) {
-            Some((_, returning)) => {
-                let missing = RangeSet::new(returning.edge.saturating_add(1));
-                Beginning::Other(History::restore(&returning, missing))
-            }
-            // Such an epoch may be a forgotten one or a new one. The lane cannot tell which.
-            None if epoch <= self.forgotten_epoch => Beginning::Evicted(History::discarded()),
-            None if self.resync => Beginning::Evicted(History::default()),
-            None => Beginning::new(is_owed_from_one(epoch, date, since)),
-        };
-        let old = self.begin(index, epoch, beginning);
-        #[cfg(feature = "alloc")]
-        let old = self.set_aside_stated(old);
-        if let Some(summary) = old.and_then(|(old, history)| Some((old.epoch, history.summary()?)))
-            && let Some((forgotten_epoch, _)) = self.replaced.replace(summary)
-        {
-            self.forgotten_epoch = self.forgotten_epoch.max(forgotten_epoch);
-        }
+        let index = self.vacancy()?;
+        self.with_order(index, Order::flush);
+        self.begin(epoch, Some(index));
+        (self.orders[index].epoch, self.orders[index].last_seen) = (epoch, self.clock);
         Some(index)
     }
 
-    /// Tracks `epoch` at `index`. Returns the epoch that was there, which has skipped its gaps.
-    pub(super) fn begin(
-        &mut self,
-        index: usize,
-        epoch: u64,
-        beginning: Beginning,
-    ) -> Option<(TrackedEpoch, History)> {
-        let rank = self.restart.rank(epoch);
-        let greater = self
-            .greatest_epoch()
-            .map(|greatest| self.restart.rank(greatest) < rank);
-        let restarted = greater.map(|greater| LaneNotice::Restarted { epoch, greater });
-        let (history, until, notice) = match beginning {
-            Beginning::Other(history) => (history, WallMs::new(0), restarted),
-            Beginning::Evicted(history) => {
-                let notice = LaneNotice::Resynced { epoch };
-                (history, WallMs::new(0), Some(notice))
-            }
-            #[cfg(feature = "alloc")]
-            Beginning::Known(history, until) => (history, until, None),
-        };
-        let old = self.tracked[index];
-        let old_history = self.with_order(index, |order| order.replace_epoch(epoch, history));
-        if let Some(conflict) = old.and_then(|old| self.conflicts.end(old.epoch)) {
-            self.report_conflict(conflict);
+    /// The index of the order that can best serve another epoch.
+    pub(super) fn vacancy(&self) -> Option<usize> {
+        let leader = self.index_of(self.records.leader);
+        let usable = self.orders.iter().enumerate().filter(|(index, order)| {
+            Some(*index) != leader && order.can_switch() && order.has_room()
+        });
+        let (index, _) = usable.min_by_key(|(_, it)| (it.held() > 0, it.last_seen, it.epoch))?;
+        self.has_notice_room(NOTICES_PER_CALL).then_some(index)
+    }
+
+    /// Gives `epoch` a record if it has none. The order at `vacated` needs its own no longer.
+    pub(super) fn begin(&mut self, epoch: u64, vacated: Option<usize>) {
+        if self.records.get(epoch).is_some() {
+            return;
         }
-        self.set_tracked(index, epoch, until);
+        let (date, since) = (self.knowledge.published_at, self.config.accepted_wall);
+        let beginning = match self.knowledge.beginning {
+            Some(beginning) => beginning,
+            // Such an epoch may be a forgotten one or a new one. The lane cannot tell which.
+            None if self.resync || epoch <= self.forgotten_epoch => Beginning::Evicted,
+            None if is_owed_from_one(epoch, date, since) => Beginning::AtOne,
+            None => Beginning::Anywhere,
+        };
+        if self.records.list.count() == S::Records::CAPACITY {
+            self.forget_one(vacated);
+        }
+        let mut record = Record::new(epoch);
+        let (is_ordered, leader) = (self.config.mode != Mode::LatestOnly, self.records.leader);
+        if beginning == Beginning::AtOne && is_ordered {
+            record.join_at(1);
+        }
+        self.records.list.add(record);
         self.guess.commit(epoch);
         self.resync = false;
-        if let Some(notice) = notice {
-            self.stats.restarts += u64::from(matches!(notice, LaneNotice::Restarted { .. }));
-            self.notify(notice);
+        self.elect(epoch);
+        if beginning == Beginning::Evicted {
+            self.notify(LaneNotice::Resynced { epoch });
+        } else if is_ordered && leader != 0 {
+            self.report_restart(epoch, self.records.leader == epoch);
         }
-        old.map(|old| (old, old_history))
     }
 
-    pub(super) fn set_tracked(&mut self, index: usize, epoch: u64, until: WallMs) {
-        self.tracked[index] = Some(TrackedEpoch {
-            epoch,
-            last_seen: self.clock,
-            until,
-        });
-        self.mark_outdated();
+    fn forget_one(&mut self, vacated: Option<usize>) {
+        let others = self.records.up_to(u64::MAX).map(|record| record.epoch);
+        let spare = others
+            .filter(|epoch| *epoch != self.records.leader)
+            .map(|epoch| (self.index_of(epoch), epoch))
+            .filter(|(index, _)| index.is_none() || *index == vacated);
+        if let Some((_, epoch)) = spare.min() {
+            self.records.list.delete(!epoch);
+            self.forgotten_epoch = self.forgotten_epoch.max(epoch);
+        }
     }
 
-    pub(super) fn can_track(&self) -> bool {
-        let order = &self.orders[self.next_index()];
-        order.can_begin() && order.has_room() && self.has_notice_room(NOTICES_PER_CALL)
+    pub(super) fn report_restart(&mut self, epoch: u64, greater: bool) {
+        self.stats.restarts += 1;
+        self.notify(LaneNotice::Restarted { epoch, greater });
     }
 
-    /// The index for a new epoch: a free one, or that of the epoch seen least recently.
-    ///
-    /// An expired fact from a station's history never displaces the greatest epoch, because the
-    /// lane needs that one to see that older facts are late. With `keeps_stated`, nothing
-    /// displaces it, unless it is synthetic.
-    pub(super) fn next_index(&self) -> usize {
-        if let Some(epoch) = self.greatest_epoch()
-            && let Some(greatest) = self.index_of(epoch)
+    /// Lets a known epoch lead if it ranks above the leader. `latest_only` has its own rule.
+    #[inline]
+    pub(super) fn elect(&mut self, epoch: u64) {
+        if epoch != self.records.leader
+            && self.config.mode != Mode::LatestOnly
+            && self.outranks_leader(epoch)
+            && self.records.get(epoch).is_some()
         {
-            let is_kept = self.keeps_stated && greatest < 2 && !EpochGuess::made_up(epoch);
-            if is_kept || self.knowledge.by_number {
-                return usize::from(greatest == 0);
-            }
+            self.records.leader = epoch;
         }
-        usize::from(self.age(1) < self.age(0))
     }
 
-    /// Sorts a free index first, and then the epoch seen least recently.
-    pub(super) fn age(&self, index: usize) -> Option<(Instant, u64)> {
-        self.tracked[index].map(|tracked| (tracked.last_seen, tracked.epoch))
+    pub(super) fn outranks_leader(&self, epoch: u64) -> bool {
+        let leader = self.records.leader;
+        leader == 0 || self.restart.rank(epoch) > self.restart.rank(leader)
     }
 
+    #[inline]
     pub(super) fn index_of(&self, epoch: u64) -> Option<usize> {
-        self.tracked
-            .iter()
-            .position(|tracked| tracked.is_some_and(|f| f.epoch == epoch))
-    }
-
-    pub(super) fn greatest(&self) -> Option<usize> {
-        self.index_of(self.greatest_epoch()?)
-    }
-
-    fn greatest_epoch(&self) -> Option<u64> {
-        let epochs = self.tracked.iter().flatten().map(|tracked| tracked.epoch);
-        epochs.max_by_key(|epoch| self.restart.rank(*epoch))
-    }
-
-    pub(super) fn mark_outdated(&mut self) {
-        let greatest = self.greatest();
-        for index in 0..self.orders.len() {
-            let is_outdated = self.tracked[index].is_some() && greatest != Some(index);
-            self.orders[index].set_outdated(is_outdated);
-        }
+        (self.orders.iter()).position(|order| order.epoch == epoch && epoch != 0)
     }
 
     /// The epoch of a publication. Without one, the newest synthetic epoch that fits `seq`.
+    #[inline]
     pub(super) fn epoch_of(&self, epoch: u64, seq: u64) -> u64 {
         match epoch {
-            0 => self.guess.epoch_of(seq, &self.known_epochs()),
+            0 => self.guess.epoch_of(seq, &self.records.guesses()),
             _ => epoch,
         }
     }
+}
 
-    /// The `(epoch, edge)` of the newest, the other and the replaced epoch. Absent ones are 0.
-    pub(super) fn known_epochs(&self) -> [(u64, Option<u64>); 3] {
-        let with_edge = |(epoch, edge)| (epoch, Some(edge));
-        if self.config.mode == Mode::LatestOnly {
-            return self
-                .latest
-                .positions()
-                .map(|at| at.map_or((0, None), with_edge));
-        }
-        let tracked = |index: usize| Some((self.tracked[index]?.epoch, self.orders[index].edge()));
-        let replaced = self
-            .replaced
-            .map(|(epoch, summary)| (epoch, Some(summary.edge)));
-        // Synthetic epochs use only the first two indices.
-        let newest = usize::from(self.greatest() == Some(1));
-        [tracked(newest), tracked(1 - newest), replaced].map(Option::unwrap_or_default)
+impl<R> super::Records<R> {
+    /// The `(epoch, edge)` of three synthetic epochs: the leader, and then the latest ones. An
+    /// absent one is 0.
+    pub(crate) fn guesses<L: List<super::Span>>(&self) -> [(u64, Option<u64>); 3]
+    where
+        R: List<Record<L>>,
+    {
+        let leader = self
+            .get(self.leader)
+            .filter(|it| EpochGuess::made_up(it.epoch));
+        let others = (self.up_to(FIRST_REAL_EPOCH - 1)).filter(|it| it.epoch != self.leader);
+        let mut all = leader.into_iter().chain(others);
+        [(); 3].map(|()| all.next().map_or((0, None), |it| (it.epoch, it.edge())))
     }
 }

@@ -47,11 +47,6 @@ impl GapClock {
         }
     }
 
-    #[cfg(feature = "alloc")]
-    pub(super) fn is_running(&self) -> bool {
-        self.pause.is_none()
-    }
-
     /// The gap time at `now`, which must not precede the last call of `advance`.
     pub(super) fn at(&self, now: Instant) -> Instant {
         let now = self.pause.map_or(now, |(since, _)| now.min(since));

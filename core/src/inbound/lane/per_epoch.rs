@@ -24,7 +24,7 @@ impl<E> PerEpoch<E> {
         }
     }
 
-    #[inline]
+    #[cfg(feature = "alloc")]
     pub(super) fn len(&self) -> usize {
         self.fixed.len() + self.added().len()
     }
@@ -42,11 +42,9 @@ impl<E> PerEpoch<E> {
         &[]
     }
 
-    /// Adds an entry and returns its index.
     #[cfg(feature = "alloc")]
-    pub(super) fn push(&mut self, entry: E) -> usize {
+    pub(super) fn push(&mut self, entry: E) {
         self.added.push(entry);
-        self.len() - 1
     }
 
     /// The allocated bytes.

@@ -11,7 +11,7 @@
 //! numbers began is *unconfirmed* while it brings only old facts, so that a straggler cannot
 //! displace the current epoch. If the lane (reorder buffer) is `Busy`, the evidence is rolled back.
 
-use super::{EpochGuess, History, Lane, Mode, Offer, OfferResult, OrderSlot};
+use super::{EpochGuess, Lane, Mode, Offer, OfferResult, Slots};
 use crate::base::time::WallMs;
 
 /// The number of fresh facts in a row at or below the edge that prove a restart.
@@ -54,6 +54,7 @@ impl RestartEvidence {
     }
 
     /// Whether a possible restart is being counted.
+    #[cfg(feature = "alloc")]
     pub(super) fn is_pending(&self) -> bool {
         self.streak.is_some()
     }
@@ -95,11 +96,11 @@ fn is_first_sighting(offer: &Offer) -> bool {
     !offer.replayed && !offer.copy_possible
 }
 
-impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T, S> {
+impl<T, S: Slots<T>> Lane<T, S> {
     pub(super) fn judge_without_epoch(&mut self, mut offer: Offer, item: T) -> OfferResult<T> {
-        let before = self.restart;
+        let before = (self.restart, self.records.leader);
         let mut epoch = self.assign_epoch(offer.seq, offer.until, offer.copy_possible);
-        self.mark_outdated();
+        self.elect(epoch);
         let reused = self.was_delivered(epoch, offer.seq);
         if !self.covers(epoch, offer.seq) {
             self.restart.end_streak(epoch, &offer);
@@ -109,17 +110,16 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
                 epoch = self.restart_at(streak);
             }
         }
-        let result = self.judge_in(epoch, &offer, item);
+        let result = self.judge(epoch, &offer, item);
         if matches!(result, OfferResult::Busy(_)) {
-            self.restart = before;
-            self.mark_outdated();
+            (self.restart, self.records.leader) = before;
         }
         result
     }
 
     /// Chooses the epoch of a fact that expires at `until`, and updates that epoch's rank.
     pub(super) fn assign_epoch(&mut self, seq: u64, until: WallMs, copy_possible: bool) -> u64 {
-        let mut known = self.known_epochs();
+        let mut known = self.records.guesses();
         if until > self.until {
             known[2] = (0, None);
         } else if until <= self.restart.expiry_before {
@@ -133,8 +133,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             });
         }
         let epoch = self.guess.epoch_of(seq, &known);
-        let is_first = known.iter().all(|known| known.0 == 0);
-        if epoch == self.guess.next_epoch() && !is_first {
+        if epoch == self.guess.next_epoch() && self.records.leader != 0 {
             self.restart.expiry_before = self.until;
             self.restart.mark_unconfirmed(epoch);
         }
@@ -149,20 +148,17 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         let epoch = self.guess.next_epoch();
         (self.restart.streak, self.restart.expiry_before) = (None, streak.expiry_before);
         self.restart.confirm(epoch);
-        if self.config.mode != Mode::LatestOnly
-            && let Some(index) = self.track(epoch)
-        {
+        if self.config.mode != Mode::LatestOnly && self.track(epoch).is_some() {
             // The epoch needs an edge at once, or its next facts would go to the old epoch.
-            let begun = self.orders[index].begin_with(epoch, History::starting_at(streak.last));
-            debug_assert!(begun, "the order has just begun");
+            self.with_record(epoch, |record| record.join_at(streak.last));
         }
         epoch
     }
 
     fn was_delivered(&self, epoch: u64, seq: u64) -> bool {
-        match self.index_of(epoch) {
-            Some(index) => self.orders[index].history().is_delivered(seq),
-            None => self.latest.was_delivered(epoch, seq),
-        }
+        (self.records.get(epoch)).is_some_and(|record| match self.config.mode {
+            Mode::LatestOnly => record.is_among_latest(seq),
+            _ => record.has_had(seq),
+        })
     }
 }

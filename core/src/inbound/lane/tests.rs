@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use super::*;
 
+mod latest;
 mod model;
 mod property;
 mod restart;
@@ -74,7 +75,7 @@ fn show(item: LaneItem<u32>) -> String {
     }
 }
 
-fn drain(lane: &mut Growing) -> String {
+fn drain(lane: &mut Lane<u32, impl Slots<u32>>) -> String {
     let mut out = Vec::new();
     while let Some(item) = lane.poll() {
         out.push(show(item));
@@ -82,7 +83,7 @@ fn drain(lane: &mut Growing) -> String {
     out.join(" ")
 }
 
-fn taken(lane: &mut Growing, ms: u64, epoch: u64, seq: u64) -> String {
+fn taken(lane: &mut Lane<u32, impl Slots<u32>>, ms: u64, epoch: u64, seq: u64) -> String {
     assert_eq!(
         lane.offer(at(ms), fact(epoch, seq), 0),
         OfferResult::Taken,
@@ -91,9 +92,16 @@ fn taken(lane: &mut Growing, ms: u64, epoch: u64, seq: u64) -> String {
     drain(lane)
 }
 
-fn tick(lane: &mut Growing, ms: u64) -> String {
+fn tick(lane: &mut Lane<u32, impl Slots<u32>>, ms: u64) -> String {
     lane.handle_timeout(at(ms));
     drain(lane)
+}
+
+/// Reduces a lane to its records, and activates it again.
+fn rewake(lane: &mut Growing, last_seen: Option<Instant>) {
+    let (records, now) = (core::mem::take(&mut lane.records), lane.clock);
+    lane.renew(lane.config);
+    lane.wake(now, records, last_seen);
 }
 
 fn due(lane: &Growing) -> Option<u64> {
@@ -161,7 +169,11 @@ fn joined_at(wall_ms: u64) -> Growing {
     })
 }
 
-fn offered(lane: &mut Growing, ms: u64, offer: Offer) -> (OfferResult<u32>, String) {
+fn offered(
+    lane: &mut Lane<u32, impl Slots<u32>>,
+    ms: u64,
+    offer: Offer,
+) -> (OfferResult<u32>, String) {
     let result = lane.offer(at(ms), offer, 0);
     (result, drain(lane))
 }
@@ -223,19 +235,8 @@ fn third_epoch_replaces_the_least_recent_and_skips_its_gaps() {
         taken(&mut lane, 3, E3, 1),
         "SKIP(e1:2..2) D*(e1:3) RST(e3) D(e3:1)"
     );
-    // A replaced epoch keeps its edge, so its facts are not delivered twice.
-    assert_eq!(
-        offered(
-            &mut lane,
-            4,
-            Offer {
-                copy_possible: true,
-                ..fact(E1, 3)
-            }
-        )
-        .1,
-        "RST(e1 lower)"
-    );
+    // A replaced epoch keeps its record, so its facts are not delivered twice.
+    assert_eq!(lane.offer(at(4), fact(E1, 3), 0), OfferResult::Conflict(0));
     assert_eq!(taken(&mut lane, 5, E1, 2), "D*(e1:2)");
     assert_eq!(taken(&mut lane, 6, E1, 4), "D*(e1:4)");
 }
@@ -429,95 +430,39 @@ fn closed_number_can_begin_an_epoch() {
 }
 
 #[test]
-fn an_idle_lane_shrinks_to_64_bytes_and_wakes_as_it_was() {
+fn the_records_alone_keep_every_epoch_and_every_hole() {
     let mut lane = lane(Mode::Ordered);
     taken(&mut lane, 0, E1, 7);
     taken(&mut lane, 1, E2, 1);
     taken(&mut lane, 2, E2, 4);
-    assert_eq!(
-        (lane.rest_at(), lane.rest(at(900_000)).is_some()),
-        (None, false),
-        "something is held"
-    );
+    assert_eq!(lane.rest_at(), None, "something is held");
     tick(&mut lane, 600);
-    assert_eq!(lane.rest(at(600_001)), None);
-    let resting = lane.rest(at(600_002)).unwrap();
-    assert_eq!(size_of_val(&resting), 64);
-    assert!(resting.covers(E2, 4) && resting.covers(E1, 7) && !resting.covers(E2, 5));
-
-    let mut woken = super::tests::lane(Mode::Ordered);
-    woken.wake(at(700_000), resting);
-    assert_eq!(
-        offered(&mut woken, 700_001, fact(E2, 4)).0,
-        OfferResult::Conflict(0)
-    );
-    assert_eq!(taken(&mut woken, 700_001, E2, 5), "D(e2:5)");
-    assert_eq!(taken(&mut woken, 700_002, E2, 3), "D*(e2:3)");
-    assert_eq!(taken(&mut woken, 700_003, E1, 8), "D*(e1:8)");
-    let copy = Offer {
-        copy_possible: true,
-        ..fact(E1, 7)
-    };
-    assert_eq!(
-        offered(&mut woken, 700_004, copy).0,
-        OfferResult::Duplicate(0)
-    );
-}
-
-#[test]
-fn expired_idle_record_still_shows_a_hole() {
-    let mut first = lane(Mode::Ordered);
-    taken(&mut first, 0, E1, 7);
-    tick(&mut first, 250);
-    let resting = first.rest(at(600_250)).unwrap();
-    // Both clocks must have passed it.
-    let wall = |mono, wall| Now::new(Instant::from_millis(mono), WallMs::new(wall));
-    assert!(!resting.is_expired(at(900_000)) && resting.is_expired(at(900_001)));
-    assert!(!resting.is_expired(wall(700_000, 1_700_009_000_000)));
-    assert!(!resting.is_expired(wall(9_000_000, 1_700_000_000_000)));
-    for (mode, expected) in [
-        (Mode::Ordered, "SKIP(e1:8..8) D(e1:9)"),
-        (Mode::LatestOnly, "D(e1:9)"),
-    ] {
-        let mut woken = Lane::growing(LaneConfig {
-            mode,
-            ..LaneConfig::default()
-        });
-        woken.wake(at(900_001), resting);
-        let mut out = taken(&mut woken, 900_002, E1, 9);
-        out += &tick(&mut woken, 900_252);
-        assert_eq!(out, expected);
+    assert_eq!(lane.rest_at(), Some(at(600_002).mono));
+    rewake(&mut lane, None);
+    for (epoch, seq) in [(E2, 4), (E1, 7)] {
+        let repeat = offered(&mut lane, 700_001, fact(epoch, seq)).0;
+        assert_eq!(repeat, OfferResult::Conflict(0));
     }
+    assert_eq!(taken(&mut lane, 700_001, E2, 5), "D(e2:5)");
+    assert_eq!(taken(&mut lane, 700_002, E2, 3), "D*(e2:3)");
+    assert_eq!(taken(&mut lane, 700_003, E1, 8), "D*(e1:8)");
+    assert_eq!(taken(&mut lane, 700_004, E1, 2), "D*(e1:2)");
+    assert_eq!(taken(&mut lane, 700_005, E2, 7), "");
+    assert_eq!(tick(&mut lane, 700_255), "SKIP(e2:6..6) D(e2:7)");
 }
 
 #[test]
-fn idle_record_lasts_until_the_latest_expiry() {
-    let mut first = lane(Mode::LatestOnly);
-    let long = fact(E1, 7);
+fn a_lane_expires_with_its_silence_and_its_latest_expiry() {
+    let mut lane = lane(Mode::LatestOnly);
     let short = Offer {
-        until: WallMs::new(1_700_000_000_002),
+        until: at(2).wall,
         ..fact(E1, 8)
     };
-    assert_eq!(offered(&mut first, 0, long).0, OfferResult::Taken);
-    assert_eq!(offered(&mut first, 1, short).0, OfferResult::Taken);
-    let resting = first.rest(at(600_001)).unwrap();
-    assert!(!resting.is_expired(at(900_000)), "a copy of 7 is accepted");
-    assert!(resting.is_expired(at(900_001)));
-}
-
-#[test]
-fn latest_only_idle_record_keeps_both_epochs() {
-    let mut first = lane(Mode::LatestOnly);
-    taken(&mut first, 0, E1, 7);
-    taken(&mut first, 1, E2, 2);
-    let resting = first.rest(at(600_001)).unwrap();
-    let mut woken = lane(Mode::LatestOnly);
-    woken.wake(at(600_002), resting);
-    assert_eq!(
-        offered(&mut woken, 600_003, fact(E2, 1)).0,
-        OfferResult::Superseded(0)
-    );
-    assert_eq!(taken(&mut woken, 600_004, E2, 3), "D(e2:3)");
+    assert_eq!(offered(&mut lane, 0, fact(E1, 7)).0, OfferResult::Taken);
+    assert_eq!(offered(&mut lane, 1, short).0, OfferResult::Taken);
+    assert!(!lane.is_expired(at(900_000)), "a copy of 7 is accepted");
+    assert!(lane.is_expired(at(900_001)));
+    assert!(!lane.is_expired(Now::new(at(600_000).mono, at(900_001).wall)));
 }
 
 #[test]
@@ -572,33 +517,6 @@ fn give_up_reports_a_number_that_cannot_be_closed() {
     assert!(lane.close(at(0), E1, 4), "the number is decided");
     let items: Vec<String> = core::iter::from_fn(|| lane.poll()).map(show).collect();
     assert_eq!(items.join(" "), "D(e1:1) D(e1:2) SKIP(e1:3..4)");
-}
-
-#[test]
-fn compact_lane_keeps_its_unreported_range() {
-    let mut joined = lane(Mode::Ordered);
-    taken(&mut joined, 0, E1, 7);
-    assert_eq!(tick(&mut joined, 250), "D(e1:7)");
-    assert_eq!(taken(&mut joined, 251, E1, 8), "D(e1:8)");
-    let compact = joined.compact().expect("the lane is drained");
-    joined.renew(joined.config);
-    joined.expand(&compact);
-    let copy = |seq| Offer {
-        copy_possible: true,
-        ..fact(E1, seq)
-    };
-    for seq in [7, 8] {
-        assert_eq!(
-            joined.offer(at(252), copy(seq), 0),
-            OfferResult::Duplicate(0)
-        );
-    }
-    // Number 6 shortens the single unreported range. Number 4 splits it.
-    for (seq, compacts) in [(6, true), (4, false), (5, true)] {
-        assert_eq!(joined.offer(at(252), copy(seq), 0), OfferResult::Taken);
-        assert_eq!(drain(&mut joined), format!("D*(e1:{seq})"));
-        assert_eq!(joined.compact().is_some(), compacts, "{seq}");
-    }
 }
 
 #[test]

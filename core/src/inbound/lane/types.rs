@@ -36,7 +36,7 @@ pub struct LaneConfig {
     /// The sequence numbers are not contiguous. Facts are sorted within the timeout, and gaps are
     /// not reported.
     pub sparse: bool,
-    /// The lane's idle record may have been evicted. The lane then reports `Resynced` and joins in
+    /// An earlier lane of this publisher and topic may have been evicted. The lane then reports `Resynced` and joins in
     /// mid-sequence.
     pub forgotten: bool,
 }
@@ -67,7 +67,7 @@ pub struct Offer {
     pub replayed: bool,
     /// The fact was sent to a single subscriber and bypasses ordering.
     pub anycast: bool,
-    /// Dedup may have evicted this number early, so the fact may be a copy.
+    /// The caller may have forgotten an earlier copy. A repeat is then a copy, and not a conflict.
     pub copy_possible: bool,
 }
 
@@ -104,7 +104,7 @@ pub enum LaneItem<T> {
         /// Whether the epoch ranks above the earlier ones.
         greater: bool,
     },
-    /// The lane's history was discarded, while it was idle or to make room for other epochs.
+    /// The lane has forgotten an epoch, or some numbers from before it joined one.
     Resynced {
         /// The current epoch.
         epoch: u64,

@@ -90,7 +90,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Output
                 late,
                 item,
             },
-            Body::Closed | Body::Delivered => skip(epoch, gap),
+            Body::Closed | Body::Had => skip(epoch, gap),
         })
     }
 

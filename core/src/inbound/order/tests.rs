@@ -5,17 +5,20 @@ use crate::base::time::Duration;
 
 pub(in crate::inbound) mod model;
 mod property;
+mod sequence;
 
-type Growing = Order<u32, Vec<Option<OrderSlot<u32>>>>;
+use sequence::{CONFIG, Sequence};
+
+type Growing = Sequence<Vec<Option<OrderSlot<u32>>>>;
 
 fn order() -> Growing {
-    Order::growing(OrderConfig::default())
+    Sequence::growing(CONFIG)
 }
 
 fn with(change: impl FnOnce(&mut OrderConfig)) -> Growing {
-    let mut config = OrderConfig::default();
+    let mut config = CONFIG;
     change(&mut config);
-    Order::growing(config)
+    Sequence::growing(config)
 }
 
 /// An order that expects number 1 first.
@@ -29,9 +32,9 @@ fn ms(ms: u64) -> Instant {
     Instant::from_millis(ms)
 }
 
-fn drain<S>(order: &mut Order<u32, S>) -> Vec<(u64, u64, &'static str)>
+fn drain<S>(order: &mut Sequence<S>) -> Vec<(u64, u64, &'static str)>
 where
-    S: AsRef<[Option<OrderSlot<u32>>]> + AsMut<[Option<OrderSlot<u32>>]>,
+    S: Slots<u32>,
 {
     let next = || order.poll();
     core::iter::from_fn(next)
@@ -48,7 +51,7 @@ where
 }
 
 fn offer(order: &mut Growing, now: u64, seq: u64) -> Vec<(u64, u64, &'static str)> {
-    assert_eq!(order.offer(ms(now), seq, false, 0), OfferResult::Taken);
+    assert_eq!(order.offer(ms(now), seq, 0), OfferResult::Taken);
     drain(order)
 }
 
@@ -143,7 +146,7 @@ fn a_skipped_seq_that_arrives_later_is_late() {
     assert_eq!(drain(&mut order), [(1, 3, "skipped"), (4, 4, "fact")]);
     assert_eq!(offer(&mut order, 300, 2), [(2, 2, "late")]);
     assert_eq!(order.late(), 1);
-    assert_eq!(order.offer(ms(301), 2, false, 0), OfferResult::Conflict(0));
+    assert_eq!(order.offer(ms(301), 2, 0), OfferResult::Duplicate(0));
     assert_eq!(offer(&mut order, 302, 3), [(3, 3, "late")]);
 }
 
@@ -185,13 +188,12 @@ fn seq_1_starts_at_once() {
 }
 
 #[test]
-fn a_seq_known_to_be_delivered_conflicts_and_so_does_a_held_one() {
+fn a_delivered_number_is_a_repeat_and_so_is_a_held_one() {
     let mut order = at_one();
     offer(&mut order, 0, 1);
     offer(&mut order, 0, 3);
-    assert_eq!(order.offer(ms(1), 1, false, 8), OfferResult::Conflict(8));
-    assert_eq!(order.offer(ms(1), 3, false, 8), OfferResult::Conflict(8));
-    assert_eq!(order.offer(ms(1), 3, true, 8), OfferResult::Conflict(8));
+    assert_eq!(order.offer(ms(1), 1, 8), OfferResult::Duplicate(8));
+    assert_eq!(order.offer(ms(1), 3, 8), OfferResult::Duplicate(8));
     assert_eq!(drain(&mut order), []);
     assert_eq!(
         order.poll_timeout(),
@@ -201,60 +203,41 @@ fn a_seq_known_to_be_delivered_conflicts_and_so_does_a_held_one() {
 }
 
 #[test]
-fn copy_of_an_evicted_entry_is_a_duplicate() {
-    let mut order = at_one();
-    offer(&mut order, 0, 2);
-    order.handle_timeout(ms(250));
-    drain(&mut order);
-    assert_eq!(order.offer(ms(251), 2, true, 8), OfferResult::Duplicate(8));
-    // A skipped one was never delivered, so it is no copy.
-    assert_eq!(order.offer(ms(251), 1, true, 8), OfferResult::Taken);
-}
-
-#[test]
 fn fact_from_before_the_join_is_not_a_duplicate() {
     let mut order = order();
-    assert_eq!(order.offer(ms(0), 5, false, 0), OfferResult::Taken);
+    assert_eq!(order.offer(ms(0), 5, 0), OfferResult::Taken);
     order.handle_timeout(ms(250));
     assert_eq!(drain(&mut order), [(5, 5, "fact")]);
-    // Dedup evicted 5 early, but the lower numbers were never delivered.
-    assert_eq!(order.offer(ms(300), 3, true, 0), OfferResult::Taken);
+    assert_eq!(order.offer(ms(300), 3, 0), OfferResult::Taken);
     assert_eq!(drain(&mut order), [(3, 3, "late")]);
     assert!(matches!(
-        order.offer(ms(301), 3, true, 0),
+        order.offer(ms(301), 3, 0),
         OfferResult::Duplicate(_)
     ));
     assert!(matches!(
-        order.offer(ms(302), 5, true, 0),
+        order.offer(ms(302), 5, 0),
         OfferResult::Duplicate(_)
     ));
 }
 
 #[test]
-fn fact_from_before_the_join_is_accepted_after_many_gaps() {
-    let mut order = order();
-    assert_eq!(order.offer(ms(0), 5, false, 0), OfferResult::Taken);
+fn fixed_storage_gives_up_its_lowest_holes_but_not_the_numbers_before_the_join() {
+    let mut order = Sequence::fixed([const { None }; 2], CONFIG);
+    assert_eq!(order.offer(ms(0), 5, 0), OfferResult::Taken);
     order.handle_timeout(ms(250));
     for hole in 1..=20 {
         let at = 300 * hole;
-        assert_eq!(
-            order.offer(ms(at), 5 + 2 * hole, false, 0),
-            OfferResult::Taken
-        );
+        assert_eq!(order.offer(ms(at), 5 + 2 * hole, 0), OfferResult::Taken);
         order.handle_timeout(ms(at + 250));
         drain(&mut order);
     }
-    assert!(order.history.floor() > 5, "the ranges reach no further");
+    assert!(order.record.has_had(14) && !order.record.has_had(16));
     for seq in [2, 1, 4] {
-        assert_eq!(
-            order.offer(ms(9_000), seq, true, 0),
-            OfferResult::Taken,
-            "{seq}"
-        );
+        assert_eq!(order.offer(ms(9_000), seq, 0), OfferResult::Taken, "{seq}");
         assert_eq!(drain(&mut order), [(seq, seq, "late")]);
     }
     for seq in [1, 2, 4, 5] {
-        let again = order.offer(ms(9_001), seq, true, 0);
+        let again = order.offer(ms(9_001), seq, 0);
         assert!(matches!(again, OfferResult::Duplicate(_)), "{seq}");
     }
 }
@@ -288,10 +271,23 @@ fn closed_number_splits_and_times_a_gap() {
 fn copy_of_a_closed_number_is_accepted() {
     let mut order = at_one();
     assert!(order.close(ms(0), 2));
-    assert_eq!(order.offer(ms(1), 2, false, 0), OfferResult::Taken);
+    assert_eq!(order.offer(ms(1), 2, 0), OfferResult::Taken);
     assert_eq!(offer(&mut order, 2, 1), [(1, 1, "fact"), (2, 2, "fact")]);
     assert!(order.close(ms(3), 3));
     assert_eq!(offer(&mut order, 4, 3), [(3, 3, "late")]);
+}
+
+#[test]
+fn an_expired_number_counts_as_had_wherever_it_lies() {
+    let mut sequence = at_one();
+    offer(&mut sequence, 0, 2);
+    sequence.handle_timeout(ms(250));
+    let Sequence { order, record } = &mut sequence;
+    assert!(order.close(record, ms(250), 5, false));
+    for seq in [1, 5, 4, 3] {
+        assert!(order.close(record, ms(250), seq, true));
+    }
+    assert_eq!((record.edge(), record.open(true).count()), (Some(5), 0));
 }
 
 #[test]
@@ -304,7 +300,7 @@ fn as_arrives_leaves_at_once_and_reports_the_same_gaps() {
         (order.edge(), order.poll_timeout()),
         (Some(0), Some(ms(250)))
     );
-    assert_eq!(order.offer(ms(2), 3, true, 8), OfferResult::Conflict(8));
+    assert_eq!(order.offer(ms(2), 3, 8), OfferResult::Duplicate(8));
     order.handle_timeout(ms(250));
     assert_eq!(drain(&mut order), [(1, 1, "skipped")]);
     assert_eq!((order.edge(), order.poll_timeout()), (Some(3), None));
@@ -336,7 +332,7 @@ fn hostile_numbers_cost_nothing() {
     assert_eq!(offer(&mut order, 1, u64::MAX), []);
     assert_eq!(offer(&mut order, 2, u64::MAX - 1), []);
     assert_eq!(offer(&mut order, 3, 1), [(1, 1, "fact")]);
-    assert_eq!(order.offer(ms(4), 0, false, 0), OfferResult::Conflict(0));
+    assert_eq!(order.offer(ms(4), 0, 0), OfferResult::Duplicate(0));
     order.handle_timeout(ms(251));
     let (top, next) = (u64::MAX, u64::MAX - 1);
     assert_eq!(
@@ -347,10 +343,7 @@ fn hostile_numbers_cost_nothing() {
             (top, top, "fact")
         ]
     );
-    assert_eq!(
-        order.offer(ms(300), top, false, 0),
-        OfferResult::Conflict(0)
-    );
+    assert_eq!(order.offer(ms(300), top, 0), OfferResult::Duplicate(0));
     assert_eq!(
         offer(&mut order, 301, 1 << 60),
         [(1 << 60, 1 << 60, "late")]
@@ -375,7 +368,7 @@ fn timeouts_tolerate_early_calls_backward_steps_and_the_end_of_time() {
     let end = Instant::from_micros(u64::MAX);
     order.handle_timeout(end);
     drain(&mut order);
-    assert_eq!(order.offer(end, 9, false, 0), OfferResult::Taken);
+    assert_eq!(order.offer(end, 9, 0), OfferResult::Taken);
     assert_eq!(order.poll_timeout(), Some(end));
     order.handle_timeout(end);
     assert_eq!(drain(&mut order), [(5, 8, "skipped"), (9, 9, "fact")]);
@@ -384,17 +377,17 @@ fn timeouts_tolerate_early_calls_backward_steps_and_the_end_of_time() {
 
 #[test]
 fn a_fact_that_finds_no_room_changes_nothing_and_can_be_given_up() {
-    let mut order = Order::new([const { [const { None }; 1] }; 2], OrderConfig::default());
-    assert_eq!(order.offer(ms(0), 1, false, 1), OfferResult::Taken);
-    assert_eq!(order.offer(ms(0), 2, false, 2), OfferResult::Taken);
+    let mut order = Sequence::fixed([const { None }; 1], CONFIG);
+    assert_eq!(order.offer(ms(0), 1, 1), OfferResult::Taken);
+    assert_eq!(order.offer(ms(0), 2, 2), OfferResult::Taken);
     assert!(!order.has_room());
-    assert_eq!(order.offer(ms(0), 3, false, 3), OfferResult::Busy(3));
+    assert_eq!(order.offer(ms(0), 3, 3), OfferResult::Busy(3));
     assert_eq!(order.edge(), Some(2));
     assert!(order.give_up(ms(0), 3));
     assert!(order.give_up(ms(0), 4));
     assert!(order.poll().is_some() && order.poll().is_some());
     // The skipped range comes between the earlier facts and the next one.
-    assert_eq!(order.offer(ms(0), 5, false, 5), OfferResult::Taken);
+    assert_eq!(order.offer(ms(0), 5, 5), OfferResult::Taken);
     assert_eq!(
         order.poll(),
         Some(Release::Skipped {
@@ -412,7 +405,7 @@ fn a_fact_that_finds_no_room_changes_nothing_and_can_be_given_up() {
             item: 5
         })
     );
-    assert_eq!(order.offer(ms(0), 3, false, 3), OfferResult::Taken);
+    assert_eq!(order.offer(ms(0), 3, 3), OfferResult::Taken);
     assert_eq!(
         order.poll(),
         Some(Release::Fact {
@@ -425,21 +418,18 @@ fn a_fact_that_finds_no_room_changes_nothing_and_can_be_given_up() {
 }
 
 /// An `as_arrives` order with three slots and the inline entry.
-fn arriving_with_room_for_4() -> Order<u32, [Option<OrderSlot<u32>>; 3]> {
+fn arriving_with_room_for_4() -> Sequence<[Option<OrderSlot<u32>>; 3]> {
     let as_arrives = true;
     let config = OrderConfig {
         as_arrives,
-        ..OrderConfig::default()
+        ..CONFIG
     };
-    let mut order = Order::new([const { [const { None }; 3] }; 2], config);
+    let mut order = Sequence::fixed([const { None }; 3], config);
     assert!(order.begin(9, true));
     for seq in [5, 3] {
-        assert_eq!(
-            order.offer(ms(0), seq, false, seq as u32),
-            OfferResult::Taken
-        );
+        assert_eq!(order.offer(ms(0), seq, seq as u32), OfferResult::Taken);
     }
-    assert_eq!(order.offer(ms(0), 2, false, 2), OfferResult::Busy(2));
+    assert_eq!(order.offer(ms(0), 2, 2), OfferResult::Busy(2));
     order
 }
 
@@ -476,9 +466,9 @@ fn skipped_ranges_exclude_delivered_numbers() {
 
 #[test]
 fn close_is_refused_without_room() {
-    let mut order = Order::new([const { [const { None }; 2] }; 2], OrderConfig::default());
+    let mut order = Sequence::fixed([const { None }; 2], CONFIG);
     for seq in 1..=3 {
-        assert_eq!(order.offer(ms(0), seq, false, 0), OfferResult::Taken);
+        assert_eq!(order.offer(ms(0), seq, 0), OfferResult::Taken);
     }
     assert!(!order.close(ms(0), 5), "no room to remember it");
     assert_eq!((order.edge(), order.held(), order.skips()), (Some(3), 0, 0));
@@ -512,7 +502,7 @@ fn ready_facts_keep_their_epoch() {
     };
     for epoch in 1..=20 {
         assert!(order.begin(epoch, true));
-        assert_eq!(order.offer(ms(0), 1, false, 1), OfferResult::Taken);
+        assert_eq!(order.offer(ms(0), 1, 1), OfferResult::Taken);
         assert_eq!(order.bypass(100 + epoch, 7, 7), OfferResult::Taken);
     }
     for epoch in 1..=20 {
@@ -520,20 +510,20 @@ fn ready_facts_keep_their_epoch() {
         assert_eq!(order.poll(), Some(fact(epoch, 1)));
         assert_eq!(order.poll(), Some(fact(100 + epoch, 7)));
     }
-    assert!(order.is_idle());
+    assert_eq!(order.poll(), None);
 }
 
 #[test]
 fn each_gap_is_reported_before_its_fact() {
-    let config = OrderConfig::default();
+    let config = CONFIG;
     let all = (1..=4).flat_map(|n| [(2 * n - 1, 2 * n - 1, "skipped"), (2 * n, 2 * n, "fact")]);
     let all: Vec<_> = all.collect();
-    let mut fixed = Order::new([const { [const { None }; 3] }; 2], config);
+    let mut fixed = Sequence::fixed([const { None }; 3], config);
     let mut growing = at_one();
     assert!(fixed.begin(9, true));
     for seq in [2, 4, 6, 8] {
-        assert_eq!(fixed.offer(ms(0), seq, false, 0), OfferResult::Taken);
-        assert_eq!(growing.offer(ms(0), seq, false, 0), OfferResult::Taken);
+        assert_eq!(fixed.offer(ms(0), seq, 0), OfferResult::Taken);
+        assert_eq!(growing.offer(ms(0), seq, 0), OfferResult::Taken);
     }
     fixed.handle_timeout(ms(250));
     growing.handle_timeout(ms(250));
@@ -546,11 +536,11 @@ fn polling_always_makes_room() {
     for as_arrives in [false, true] {
         let config = OrderConfig {
             as_arrives,
-            ..OrderConfig::default()
+            ..CONFIG
         };
-        let mut order = Order::new([const { [const { None }; 3] }; 2], config);
+        let mut order = Sequence::fixed([const { None }; 3], config);
         for seq in (2..40).step_by(2) {
-            let result = order.offer(ms(0), seq, false, 0);
+            let result = order.offer(ms(0), seq, 0);
             assert_eq!(result, OfferResult::Taken, "{seq} {as_arrives}");
             drain(&mut order);
             assert!(order.has_room());
@@ -561,7 +551,7 @@ fn polling_always_makes_room() {
 #[test]
 fn the_front_can_be_opened_in_place_and_comes_after_its_skip() {
     let mut order = at_one();
-    assert_eq!(order.offer(ms(0), 2, false, 5), OfferResult::Taken);
+    assert_eq!(order.offer(ms(0), 2, 5), OfferResult::Taken);
     assert!(order.front().is_none());
     order.handle_timeout(ms(250));
     assert!(order.front().is_none(), "the skip comes first");

@@ -1,40 +1,50 @@
-//! The configuration, results and storage slots of an [`Order`](super::Order), which puts a
+//! The configuration, results and storage slots of an `Order`, which puts a
 //! publisher's messages back in sequence.
 //!
 //! The caller supplies the slots, so that ordering works without an allocator.
 
 use core::fmt;
 
-use super::history::Unreported;
 use crate::base::time::Duration;
+#[cfg(feature = "alloc")]
+use crate::collections::list::HeapList;
+use crate::collections::list::List;
+use crate::inbound::record::{Record, Span};
+use crate::wire::MAX_UNREPORTED;
 
-/// Configuration of an [`Order`](super::Order).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct OrderConfig {
-    /// How long to wait for a missing number, counted from the arrival of the first fact behind the
-    /// gap. Default 250 ms.
-    pub timeout: Duration,
-    /// The number of held facts at which the first gap is skipped early. Default 1024.
-    ///
-    /// The value is clamped to at least 1, and to what leaves room for one more fact.
-    pub max_held: usize,
-    /// Release facts on arrival. Gaps are still tracked and reported.
-    pub as_arrives: bool,
-    /// The sequence numbers are not contiguous. Facts are sorted within the timeout, and gaps are
-    /// not reported.
-    pub sparse: bool,
+/// The storage for waiting facts. It also decides where a lane keeps its records.
+pub trait Slots<T>: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]> {
+    /// The open ranges of one record.
+    type Spans: List<Span>;
+    /// The records of one lane.
+    type Records: List<Record<Self::Spans>>;
 }
 
-impl Default for OrderConfig {
-    fn default() -> Self {
-        Self {
-            timeout: Duration::from_millis(250),
-            max_held: 1024,
-            as_arrives: false,
-            sparse: false,
-        }
-    }
+/// Without a heap, a lane remembers three epochs, each with as many open ranges as a checkpoint.
+impl<T, const N: usize> Slots<T> for [Option<OrderSlot<T>>; N] {
+    type Spans = heapless::Vec<Span, { MAX_UNREPORTED + 1 }>;
+    type Records = heapless::Vec<Record<Self::Spans>, 3>;
+}
+
+#[cfg(feature = "alloc")]
+impl<T> Slots<T> for alloc::vec::Vec<Option<OrderSlot<T>>> {
+    type Spans = HeapList<Span>;
+    type Records = HeapList<Record<Self::Spans>>;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct OrderConfig {
+    /// How long to wait for a missing number, counted from the arrival of the first fact behind the
+    /// gap.
+    pub(crate) timeout: Duration,
+    /// The number of held facts at which the first gap is skipped early. It is clamped to at least
+    /// 1, and to what leaves room for one more fact.
+    pub(crate) max_held: usize,
+    /// Release facts on arrival. Gaps are still tracked and reported.
+    pub(crate) as_arrives: bool,
+    /// The sequence numbers are not contiguous. Facts are sorted within the timeout, and gaps are
+    /// not reported.
+    pub(crate) sparse: bool,
 }
 
 /// The result of offering a fact.
@@ -54,10 +64,9 @@ pub enum OfferResult<T> {
     Taken,
 }
 
-/// An output of an [`Order`](super::Order).
+/// An output of an `Order`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Release<T> {
+pub(crate) enum Release<T> {
     /// A fact, in order or `late`.
     Fact {
         /// The epoch it was offered under.
@@ -94,7 +103,7 @@ pub struct Front<'a, T> {
     pub item: &'a mut T,
 }
 
-/// One slot of an [`Order`](super::Order)'s storage, such as `[const { None }; N]`. It takes 48
+/// One slot of an `Order`'s storage, such as `[const { None }; N]`. It takes 48
 /// bytes plus the item.
 pub struct OrderSlot<T> {
     pub(super) epoch: u64,
@@ -135,27 +144,14 @@ impl Gap {
     }
 }
 
-/// The state needed to continue an epoch that is no longer tracked.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct EpochSummary {
-    /// Every number up to this one has been decided.
-    pub(crate) edge: u64,
-    /// Numbers below the edge that were neither delivered nor reported.
-    pub(crate) unreported: Unreported,
-    /// The edge up to which an earlier run delivered.
-    pub(crate) delivered_before: Option<u64>,
-    /// The epoch was tracked before, and that state was discarded.
-    pub(crate) history_lost: bool,
-}
-
 pub(super) enum Body<T> {
     Fact {
         item: T,
         late: bool,
     },
-    /// The fact was delivered on arrival.
-    Delivered,
-    /// The caller refused or dropped the fact and reports that itself.
+    /// The fact was delivered on arrival, or has expired.
+    Had,
+    /// The caller refused or dropped the fact and reports that itself. Its number stays open.
     Closed,
 }
 

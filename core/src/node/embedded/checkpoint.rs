@@ -8,7 +8,6 @@
 
 use heapless::Vec;
 
-use crate::inbound::lane::Coverage;
 use crate::topic::check_topic;
 use crate::wire::cbor::{self, Reader, SliceSink, Writer};
 use crate::wire::{MAX_UNREPORTED, NUMBER_LIMIT, Position, VERSION};
@@ -35,16 +34,6 @@ pub(super) struct SavedLane<'a> {
 }
 
 impl<'a> SavedLane<'a> {
-    pub(super) fn new(publisher: NodeId, topic: &'a str, coverage: &Coverage) -> Self {
-        Self {
-            publisher,
-            topic,
-            epoch: coverage.epoch,
-            seq: coverage.edge,
-            untold: coverage.unreported.as_slice().iter().copied().collect(),
-        }
-    }
-
     /// The sort key of the format.
     fn key(&self) -> (NodeId, &'a str, u64) {
         (self.publisher, self.topic, self.epoch)

@@ -129,8 +129,6 @@ impl<'a> Inbox<'a> {
             copy_possible: stamp <= *newest,
         };
         *newest = stamp.max(*newest);
-        lane.handle_date(offer.epoch, publication.published_at);
-        let covered = lane.covers(offer.epoch, offer.seq);
         let knowledge = Knowledge {
             published_at: Some(publication.published_at),
             ..Knowledge::default()
@@ -145,9 +143,7 @@ impl<'a> Inbox<'a> {
             // The lane reports the conflict.
             OfferResult::Conflict(_) => Ok(()),
             OfferResult::Busy(_) => Err(FULL),
-            _ if covered => Err(DUPLICATE),
-            // The lane no longer tracks this epoch, so the publication may be new.
-            _ => Err(Rejection::Dropped(DropReason::DedupFull)),
+            _ => Err(DUPLICATE),
         }
     }
 
@@ -234,13 +230,11 @@ impl<'a> Inbox<'a> {
 
     /// Removes one lane whose publications have all expired. No copy of them can be delivered.
     fn evict(&mut self, now: Now) {
-        let expired = |keyed: &mut KeyedLane| {
-            keyed
-                .lane
-                .rest(now)
-                .is_some_and(|idle| idle.is_expired(now))
-        };
-        if let Some(index) = self.lanes.iter_mut().position(expired) {
+        if let Some(index) = self
+            .lanes
+            .iter()
+            .position(|keyed| keyed.lane.is_expired(now))
+        {
             self.lanes.swap_remove(index);
             self.forgotten_at = Some(now.wall);
         }
@@ -264,10 +258,17 @@ impl<'a> Inbox<'a> {
     ) -> impl Iterator<Item = SavedLane<'_>> + Clone {
         let lanes = self.lanes_of(subscription).filter(|keyed| !keyed.anycast);
         lanes.flat_map(|keyed| {
-            let epochs = keyed.lane.coverage().into_iter().flatten();
-            epochs
-                .filter(|of| of.epoch != 0 && !EpochGuess::made_up(of.epoch))
-                .map(|of| SavedLane::new(keyed.publisher, &keyed.topic, &of))
+            let edges = keyed.lane.edges().into_iter().flatten();
+            let stated = edges.filter(|(epoch, _)| !EpochGuess::made_up(*epoch));
+            stated.filter_map(|(epoch, seq)| {
+                Some(SavedLane {
+                    publisher: keyed.publisher,
+                    topic: &keyed.topic,
+                    epoch,
+                    seq,
+                    untold: keyed.lane.records.get(epoch)?.open(false).collect(),
+                })
+            })
         })
     }
 

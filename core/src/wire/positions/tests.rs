@@ -71,7 +71,7 @@ proptest! {
         untold in prop::collection::vec(1u64..40, 0..20),
         stations in prop::collection::vec((any::<u8>(), 0u64..1 << 53), 0..5),
     ) {
-        let mut ranges = crate::inbound::order::Unreported::new(0);
+        let mut ranges = crate::collections::RangeSet::<MAX_UNREPORTED>::new(0);
         untold.iter().for_each(|seq| ranges.insert(*seq, *seq));
         let lanes = lanes.iter().map(|(p, topic, epoch, seq)| LanePosition {
             untold: ranges.as_slice().to_vec(),

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::show;
 use crate::base::time::Instant;
 use crate::inbound::lane::{LaneConfig, LaneItem, Mode, Offer, OfferResult};
-use crate::inbound::order::tests::model::{EpochSummary, Model as Order};
+use crate::inbound::order::tests::model::Model as Order;
 use crate::inbound::order::{OrderConfig, Release};
 
 struct Epoch {
@@ -26,9 +26,8 @@ struct Conflict {
 pub(super) struct Model {
     config: LaneConfig,
     epochs: Vec<Epoch>,
-    replaced: Option<(u64, EpochSummary)>,
-    /// Epochs that were replaced and forgotten.
-    forgotten_epoch: Vec<u64>,
+    /// The epochs in which facts can wait, as indices of `epochs`.
+    rooms: [Option<usize>; 2],
     made_up: u64,
     /// The latest expiry so far, and its value when the last synthetic epoch began.
     expiry: u64,
@@ -55,8 +54,7 @@ impl Model {
         Self {
             config,
             epochs: Vec::new(),
-            replaced: None,
-            forgotten_epoch: Vec::new(),
+            rooms: [None; 2],
             made_up: 0,
             expiry: 0,
             expiry_at_restart: 0,
@@ -88,17 +86,20 @@ impl Model {
             }));
             return OfferResult::Taken;
         }
-        let at = self.follow(offer.epoch);
-        let now = ms(self.gap_clock(self.clock));
-        if self.epochs[at].order.would_overflow(offer.seq) {
-            let epoch = self.epochs[at].epoch;
-            self.out.push(show(LaneItem::Resynced { epoch }));
-        }
-        let result = self.epochs[at]
-            .order
-            .offer(now, offer.seq, offer.copy_possible, 0);
-        self.collect(at);
-        let epoch = self.epochs[at].epoch;
+        let epoch = offer.epoch;
+        let known = self.epochs.iter_mut().find(|known| known.epoch == epoch);
+        let result = if let Some(known) = known.filter(|known| known.order.is_repeat(offer.seq)) {
+            known.last_seen = self.clock;
+            match offer.copy_possible {
+                true => OfferResult::Duplicate(0),
+                false => OfferResult::Conflict(0),
+            }
+        } else {
+            let (at, now) = (self.follow(epoch), ms(self.gap_clock(self.clock)));
+            let result = self.epochs[at].order.offer(now, offer.seq, 0);
+            self.collect(at);
+            result
+        };
         if matches!(result, OfferResult::Conflict(_)) {
             self.conflict(epoch, offer.seq);
         }
@@ -145,11 +146,12 @@ impl Model {
     pub(super) fn tick(&mut self, now: u64) {
         self.clock = self.clock.max(now);
         loop {
-            let gaps = self
-                .epochs
+            let rooms = self
+                .rooms
                 .iter()
-                .enumerate()
-                .map(|(at, e)| (self.gap_due(e), 0, 0, at));
+                .zip(0..)
+                .filter_map(|(at, room)| Some(((*at)?, room)));
+            let gaps = rooms.map(|(at, room)| (self.gap_due(&self.epochs[at]), 0, room, at));
             let ends = self
                 .conflicts
                 .iter()
@@ -181,13 +183,8 @@ impl Model {
     }
 
     pub(super) fn edges(&self) -> Vec<Option<(u64, u64)>> {
-        let mut edges: Vec<_> = self
-            .epochs
-            .iter()
-            .map(|e| e.order.edge.map(|edge| (e.epoch, edge)))
-            .collect();
-        edges.resize(2, None);
-        edges
+        let edge = |at: usize| Some((self.epochs[at].epoch, self.epochs[at].order.edge?));
+        self.rooms.map(|at| edge(at?)).to_vec()
     }
 
     /// The gap time at `now`.
@@ -214,33 +211,23 @@ impl Model {
         (!self.unconfirmed.contains(&epoch), epoch)
     }
 
+    fn leader(&self) -> Option<u64> {
+        let epochs = self.epochs.iter().map(|known| known.epoch);
+        epochs.max_by_key(|epoch| self.rank(*epoch))
+    }
+
     fn mark_outdated(&mut self) {
-        let greatest = self
-            .epochs
-            .iter()
-            .map(|e| self.rank(e.epoch))
-            .max()
-            .map(|rank| rank.1);
+        let leader = self.leader();
         for epoch in &mut self.epochs {
-            epoch.order.outdated = Some(epoch.epoch) != greatest;
+            epoch.order.outdated = Some(epoch.epoch) != leader;
         }
     }
 
     fn made_up(&mut self, seq: u64, until: u64, copy: bool) -> u64 {
-        let mut known: Vec<_> = self
-            .epochs
-            .iter()
-            .map(|e| (e.epoch, e.order.edge))
-            .collect();
-        known.sort_by_key(|known| core::cmp::Reverse(self.rank(known.0)));
-        if until <= self.expiry {
-            known.extend(
-                self.replaced
-                    .iter()
-                    .map(|(epoch, summary)| (*epoch, Some(summary.0))),
-            );
-        }
+        let mut known = Vec::from_iter(self.epochs.iter().map(|e| (e.epoch, e.order.edge)));
         known.retain(|known| known.0 < 1 << 32);
+        known.sort_by_key(|known| core::cmp::Reverse((Some(known.0) == self.leader(), known.0)));
+        known.truncate(if until > self.expiry { 2 } else { 3 });
         let distance = |edge: u64| edge.saturating_add(1).abs_diff(seq);
         if until <= self.expiry_at_restart {
             known.sort_by_key(|known| core::cmp::Reverse(self.rank(known.0)));
@@ -293,87 +280,56 @@ impl Model {
             self.unconfirmed.clear();
             (offer.epoch, self.expiry_at_restart) = (self.made_up + 1, first.2);
             let at = self.follow(offer.epoch);
-            self.epochs[at]
-                .order
-                .begin_after(offer.epoch, (seq - 1, (Vec::new(), 0), false));
+            self.epochs[at].order.expect(seq);
         }
     }
 
+    /// Gives an epoch a room, and returns its index.
     fn follow(&mut self, epoch: u64) -> usize {
         if epoch < 1 << 32 {
             self.made_up = self.made_up.max(epoch);
         }
-        if let Some(at) = self.epochs.iter().position(|known| known.epoch == epoch) {
-            self.epochs[at].last_seen = self.clock;
-            return at;
-        }
-        let known = !self.epochs.is_empty();
-        let greater = self
-            .epochs
-            .iter()
-            .all(|known| self.rank(known.epoch) < self.rank(epoch));
-        let joined_us = (self.config.accepted_wall.as_millis() + 300_000) * 1000;
-        let at_one = epoch >= 1 << 32 && epoch > joined_us;
-        let at = if self.epochs.len() < 2 {
-            let order = Order::new(
-                OrderConfig {
-                    timeout: self.config.order_timeout,
-                    max_held: self.config.order_max_buffer,
-                    as_arrives: self.config.mode == Mode::AsArrives,
-                    sparse: self.config.sparse,
-                },
-                1_000_000,
-            );
-            self.epochs.push(Epoch {
-                epoch,
-                last_seen: self.clock,
-                order,
-            });
-            self.epochs.len() - 1
-        } else {
-            (0..2)
-                .min_by_key(|at| (self.epochs[*at].last_seen, self.epochs[*at].epoch))
-                .unwrap()
-        };
-        let old = self.epochs[at].epoch;
-        let back = self.replaced.take_if(|replaced| replaced.0 == epoch);
-        let history_lost = back.is_none()
-            && self
-                .forgotten_epoch
-                .iter()
-                .any(|forgotten_epoch| epoch <= *forgotten_epoch);
-        if old != epoch {
-            // The replaced epoch releases its facts and ends its conflict report.
-            if let Some(left) = self.epochs[at].order.leave() {
-                self.forgotten_epoch.extend(
-                    self.replaced
-                        .replace((old, left))
-                        .map(|forgotten_epoch| forgotten_epoch.0),
-                );
+        let known = self.epochs.iter().position(|known| known.epoch == epoch);
+        let at = known.unwrap_or(self.epochs.len());
+        if !self.rooms.contains(&Some(at)) {
+            let occupant = |room: &usize| self.rooms[*room].map(|at| &self.epochs[at]);
+            let room = (0..2)
+                .filter(|room| occupant(room).is_none_or(|it| Some(it.epoch) != self.leader()))
+                .min_by_key(|room| {
+                    occupant(room).map(|it| (!it.order.held.is_empty(), it.last_seen, it.epoch))
+                });
+            if let Some(old) = self.rooms[room.unwrap()].replace(at) {
+                self.epochs[old].order.flush();
+                self.collect(old);
             }
         }
-        match back {
-            Some((_, left)) => self.epochs[at].order.begin_after(epoch, left),
-            None if history_lost => self.epochs[at].order.begin_anew(epoch),
-            None => assert!(self.epochs[at].order.begin(epoch, at_one)),
+        if known.is_none() {
+            self.begin(epoch);
         }
-        self.collect(at);
-        if let Some(conflict) = self
-            .conflicts
-            .iter()
-            .position(|c| c.epoch == old && old != epoch)
-        {
-            self.end(conflict);
-        }
-        self.epochs[at].epoch = epoch;
         self.epochs[at].last_seen = self.clock;
+        at
+    }
+
+    fn begin(&mut self, epoch: u64) {
+        let config = OrderConfig {
+            timeout: self.config.order_timeout,
+            max_held: self.config.order_max_buffer,
+            as_arrives: self.config.mode == Mode::AsArrives,
+            sparse: self.config.sparse,
+        };
+        let mut order = Order::new(config, 1_000_000);
+        let joined_us = (self.config.accepted_wall.as_millis() + 300_000) * 1000;
+        assert!(order.begin(epoch, epoch >= 1 << 32 && epoch > joined_us));
+        self.epochs.push(Epoch {
+            epoch,
+            last_seen: self.clock,
+            order,
+        });
         self.mark_outdated();
-        if history_lost {
-            self.out.push(show(LaneItem::Resynced { epoch }));
-        } else if known {
+        if self.epochs.len() > 1 {
+            let greater = self.leader() == Some(epoch);
             self.out.push(show(LaneItem::Restarted { epoch, greater }));
         }
-        at
     }
 
     fn collect(&mut self, at: usize) {
@@ -406,6 +362,10 @@ impl Model {
                 conflict.latest = self.clock;
             }
             None => {
+                // A third report ends the oldest.
+                if self.conflicts.len() == 2 {
+                    self.end(0);
+                }
                 let (began, latest) = (self.clock, self.clock);
                 self.conflicts.push(Conflict {
                     epoch,

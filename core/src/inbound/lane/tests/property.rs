@@ -72,9 +72,7 @@ fn configs() -> impl Strategy<Value = LaneConfig> {
 }
 
 /// Outputs that every property test must produce, so that it cannot pass vacuously.
-const SIGNS: [&str; 8] = [
-    "D(", "D*(", "SKIP(", "RST(", " lower", "CONF(", "TWO(", "RESYNC(",
-];
+const SIGNS: [&str; 7] = ["D(", "D*(", "SKIP(", "RST(", " lower", "CONF(", "TWO("];
 
 fn check(
     name: &str,
@@ -229,11 +227,19 @@ fn output_is_independent_of_polling_and_timer_calls() {
     });
 }
 
-/// Turns two of three offers to a compactable lane into its next fact.
+/// Whether a client would keep only the lane's records.
+fn is_idle(lane: &Growing) -> bool {
+    lane.rest_at().is_some() && !lane.knows_more()
+}
+
+/// Turns two of three offers to an idle lane into its next fact.
 fn often_next(lane: &Growing, op: &Op) -> Op {
-    match (op, lane.compact()) {
-        (Op::Offer { wait, offer }, Some(compact)) if offer.seq % 3 != 0 => {
-            let (epoch, RestingEpoch { edge, .. }) = compact.resting_epoch();
+    let leader = lane
+        .records
+        .get(lane.records.leader)
+        .filter(|_| is_idle(lane));
+    match (op, leader.and_then(|it| Some((it.epoch, it.edge()?)))) {
+        (Op::Offer { wait, offer }, Some((epoch, edge))) if offer.seq % 3 != 0 => {
             let offer = Offer {
                 epoch,
                 seq: edge.saturating_add(1),
@@ -245,56 +251,52 @@ fn often_next(lane: &Growing, op: &Op) -> Op {
     }
 }
 
-/// Compacts and expands the lane. Returns whether that was possible.
-fn recompact(lane: &mut Growing, config: &LaneConfig) -> bool {
-    let compact = lane.compact();
-    if let Some(compact) = compact {
-        let covered = |epoch, seq| {
-            lane.covers(epoch, seq) == compact.covers(epoch, seq)
-                && (seq == 0
-                    || lane.is_accounted_for(epoch, seq) == compact.is_accounted_for(epoch, seq))
-        };
-        assert!(
-            [0, E1, E2]
-                .iter()
-                .all(|epoch| (0..40).all(|seq| covered(*epoch, seq)))
-        );
-        assert_eq!(lane.rest_at(), Some(compact.rest_at()));
-        lane.renew(*config);
-        lane.expand(&compact);
-    }
-    compact.is_some()
-}
-
 #[test]
-fn compaction_does_not_change_behaviour() {
+fn the_records_of_an_idle_lane_decide_as_the_lane_does() {
     let latest = configs().prop_map(|config| LaneConfig {
         mode: Mode::LatestOnly,
         ..config
     });
     let every = prop_oneof![3 => configs(), 1 => latest];
-    let compactions = core::cell::Cell::new(0);
-    check("compactions", 4000, every, |config, script, _| {
-        let mut plain = Lane::growing(*config);
-        let mut compacting = Lane::growing(*config);
+    let passed = core::cell::Cell::new(0);
+    check("idle", 4000, every, |config, script, _| {
+        let [mut plain, mut idling] = [(); 2].map(|()| Lane::growing(*config));
         let (mut now, mut same_now) = (1000, 1000);
         let mut trace = Vec::new();
-        for (number, op) in script.iter().enumerate() {
-            let op = &often_next(&compacting, op);
+        // An idle lane forgets a pause, and counts its last fact as a live one.
+        let is_plain = |op: &&Op| match op {
+            Op::Offer { offer, .. } => !offer.replayed && !offer.anycast,
+            op => matches!(op, Op::Tick { .. } | Op::Due),
+        };
+        for (number, op) in script.iter().filter(is_plain).enumerate() {
+            let op = &often_next(&idling, op);
+            if let (Op::Offer { offer, .. }, true) = (op, is_idle(&idling)) {
+                let mut records = Records {
+                    list: idling.records.list.clone(),
+                    leader: idling.records.leader,
+                };
+                let is_next = records.pass_next(config.mode, (offer, offer.until), || Some(()));
+                let is_due =
+                    !plain.is_repeat(offer.epoch, offer.seq) && plain.records.leader == offer.epoch;
+                assert!(is_next.is_none() || is_due && plain.covers(offer.epoch, offer.seq - 1));
+                passed.set(passed.get() + is_next.iter().len());
+            }
             let result = step(&mut plain, &mut now, op);
             let items: Vec<String> = core::iter::from_fn(|| plain.poll()).map(show).collect();
-            let same_result = step(&mut compacting, &mut same_now, op);
-            let same: Vec<_> = core::iter::from_fn(|| compacting.poll())
-                .map(show)
-                .collect();
-            assert_eq!(same_result, result, "{number} {op:?}");
-            assert_eq!(same, items, "{number} {op:?}");
-            compactions.set(compactions.get() + usize::from(recompact(&mut compacting, config)));
-            assert_eq!(due(&compacting), due(&plain), "{number} {op:?}");
-            assert_eq!(compacting.rest_at(), plain.rest_at(), "{number} {op:?}");
+            assert_eq!(
+                step(&mut idling, &mut same_now, op),
+                result,
+                "{number} {op:?}"
+            );
+            assert_eq!(drain(&mut idling), items.join(" "), "{number} {op:?}");
+            if is_idle(&idling) {
+                let last_seen = idling.last_seen();
+                rewake(&mut idling, Some(last_seen));
+            }
+            assert_eq!(due(&idling), due(&plain), "{number} {op:?}");
             trace.extend(items);
         }
         trace
     });
-    assert!(compactions.get() > 1000, "{}", compactions.get());
+    assert!(passed.get() > 1000, "{}", passed.get());
 }

@@ -16,10 +16,10 @@ fn receive(lane: &mut Growing, ms: u64, offers: impl IntoIterator<Item = Offer>)
     let mut out = Vec::new();
     for offer in offers {
         out.push(offered(lane, ms, offer).1);
-        // A client compacts its lanes whenever it can.
-        if let Some(compact) = lane.compact() {
-            lane.renew(lane.config);
-            lane.expand(&compact);
+        // A client keeps only the records whenever it can.
+        if lane.rest_at().is_some() && !lane.knows_more() {
+            let last_seen = lane.last_seen();
+            rewake(lane, Some(last_seen));
         }
     }
     out.push(tick(lane, ms + 250));
@@ -83,9 +83,8 @@ fn dropped_old_fact_does_not_make_later_facts_late_even_after_idling() {
     live(&mut first, 0, [1]);
     assert!(first.close(at(1000), 0, 5_000_000));
     assert_eq!(live(&mut first, 1000, [2]), "RST(2 lower) D(1:2)");
-    let mut woken = lane(Mode::Ordered);
-    woken.wake(at(700_000), first.rest(at(700_000)).unwrap());
-    assert_eq!(live(&mut woken, 700_000, [3]), "D(1:3)");
+    rewake(&mut first, None);
+    assert_eq!(live(&mut first, 700_000, [3]), "D(1:3)");
 }
 
 #[test]
@@ -155,6 +154,6 @@ fn delayed_facts_copies_and_scattered_conflicts_are_no_restart() {
         });
         assert_eq!(receive(&mut lane, 2000, copies), "");
         assert_eq!(live(&mut lane, 3000, [10, 11, 13, 12]), "D(1:13)");
-        assert_eq!(lane.edges(), [Some((1, 13)), None]);
+        assert_eq!((lane.records.leader, lane.edge_of(1)), (1, Some(13)));
     }
 }

@@ -3,9 +3,8 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use super::super::{MISSING, OfferResult, OrderConfig, Release};
+use super::super::{OfferResult, OrderConfig, Release};
 use crate::base::time::Instant;
-use crate::wire::MAX_UNREPORTED;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(in crate::inbound) enum Body {
@@ -30,20 +29,16 @@ enum Out {
     Tail { epoch: u64, first: u64, last: u64 },
 }
 
-/// The edge, the unreported ranges with their floor, and whether history was lost.
-pub(in crate::inbound) type EpochSummary = (u64, (Vec<(u64, u64)>, u64), bool);
-
 pub(in crate::inbound) struct Model {
     config: OrderConfig,
     room: usize,
     pub(in crate::inbound) epoch: u64,
     pub(in crate::inbound) edge: Option<u64>,
     pub(in crate::inbound) held: Vec<(u64, Instant, Body)>,
-    missing: Vec<(u64, u64)>,
-    floor: u64,
-    unreported: Vec<(u64, u64)>,
-    unreported_floor: u64,
-    history_lost: bool,
+    pub(in crate::inbound) open: Vec<(u64, u64)>,
+    pub(in crate::inbound) most_open: usize,
+    /// The number at which it has joined.
+    first: u64,
     out: VecDeque<Out>,
     clock: Instant,
     pub(in crate::inbound) outdated: bool,
@@ -60,11 +55,9 @@ impl Model {
             epoch: 0,
             edge: None,
             held: Vec::new(),
-            missing: Vec::new(),
-            floor: 0,
-            unreported: Vec::new(),
-            unreported_floor: 0,
-            history_lost: false,
+            open: Vec::new(),
+            most_open: usize::MAX,
+            first: 0,
             out: VecDeque::new(),
             clock: Instant::ORIGIN,
             outdated: false,
@@ -79,12 +72,12 @@ impl Model {
     }
 
     pub(in crate::inbound) fn was_delivered(&self, seq: u64) -> bool {
-        let missing = is_in(&self.missing, seq) || is_in(&self.unreported, seq);
-        !missing && seq >= self.floor.max(self.unreported_floor)
+        Some(seq) <= self.edge && !is_in(&self.open, seq)
     }
 
-    pub(in crate::inbound) fn ranges(&self) -> Vec<(u64, u64)> {
-        self.missing.clone()
+    pub(in crate::inbound) fn is_repeat(&self, seq: u64) -> bool {
+        let is_held = |held: &(u64, Instant, Body)| held.0 == seq && held.2 != Body::Closed;
+        self.was_delivered(seq) || self.held.iter().any(is_held)
     }
 
     pub(in crate::inbound) fn tick(&mut self, now: Instant) {
@@ -99,82 +92,49 @@ impl Model {
         if matches!(self.out.back(), Some(Out::Tail { .. })) {
             return false;
         }
-        while !self.held.is_empty() {
-            self.pass_gap();
-            self.settle();
+        self.flush();
+        (self.epoch, self.edge) = (epoch, None);
+        self.open.clear();
+        if at_one {
+            self.expect(1);
         }
-        self.epoch = epoch;
-        self.edge = if at_one { Some(0) } else { None };
-        self.missing.clear();
-        self.floor = u64::from(at_one);
-        self.unreported.clear();
-        self.unreported_floor = 0;
-        self.history_lost = false;
         true
     }
 
-    pub(in crate::inbound) fn begin_anew(&mut self, epoch: u64) {
-        assert!(self.begin(epoch, false));
-        self.history_lost = true;
-    }
-
-    /// Releases every held fact and returns the state for `begin_after`.
-    pub(in crate::inbound) fn leave(&mut self) -> Option<EpochSummary> {
+    pub(in crate::inbound) fn flush(&mut self) {
         while !self.held.is_empty() {
             self.pass_gap();
             self.settle();
         }
-        let unreported = (self.unreported.clone(), self.unreported_floor);
-        Some((self.edge?, unreported, self.history_lost))
     }
 
-    /// Continues an epoch from its summary.
-    pub(in crate::inbound) fn begin_after(&mut self, epoch: u64, left: EpochSummary) {
-        assert!(self.begin(epoch, false));
-        let (edge, unreported, history_lost) = left;
-        self.edge = Some(edge);
-        self.floor = edge.saturating_add(1);
-        (self.unreported, self.unreported_floor) = unreported;
-        self.history_lost = history_lost;
-    }
-
-    /// Whether delivering `seq` would overflow the unreported ranges.
-    pub(in crate::inbound) fn would_overflow(&self, seq: u64) -> bool {
-        let mut without = self.unreported.clone();
-        take_out(&mut without, seq);
-        self.edge.is_some_and(|edge| seq <= edge) && without.len() > MAX_UNREPORTED
+    /// Joins at `seq`. Nothing before it was delivered.
+    pub(in crate::inbound) fn expect(&mut self, seq: u64) {
+        (self.edge, self.first) = (Some(seq.saturating_sub(1)), seq);
+        self.open.extend((seq > 1).then(|| (1, seq - 1)));
     }
 
     pub(in crate::inbound) fn offer(
         &mut self,
         now: Instant,
         seq: u64,
-        copy: bool,
         item: u32,
     ) -> OfferResult<u32> {
         self.tick(now);
-        if copy && self.history_lost {
-            return match self.close(now, seq) {
-                true => OfferResult::Duplicate(item),
-                false => OfferResult::Busy(item),
-            };
+        if self.is_repeat(seq) {
+            return OfferResult::Duplicate(item);
         }
         if self.edge.is_some_and(|edge| seq <= edge) {
-            let missing = is_in(&self.missing, seq) || is_in(&self.unreported, seq);
-            return match (missing, copy, seq >= self.floor.max(self.unreported_floor)) {
-                (false, true, _) => OfferResult::Duplicate(item),
-                (false, false, true) => OfferResult::Conflict(item),
-                _ if self.free() == 0 => OfferResult::Busy(item),
-                _ => {
-                    self.out(seq, true, item);
-                    self.deliver_missing(seq);
-                    OfferResult::Taken
-                }
-            };
+            if self.free() == 0 {
+                return OfferResult::Busy(item);
+            }
+            self.out(seq, true, item);
+            take_out(&mut self.open, seq);
+            self.tidy();
+            return OfferResult::Taken;
         }
         let arrives = self.config.as_arrives;
         match self.held.iter().position(|held| held.0 == seq) {
-            Some(at) if self.held[at].2 != Body::Closed => OfferResult::Conflict(item),
             Some(at) if !arrives => {
                 self.held[at].2 = Body::Fact(item);
                 OfferResult::Taken
@@ -205,10 +165,6 @@ impl Model {
     pub(in crate::inbound) fn close(&mut self, now: Instant, seq: u64) -> bool {
         self.tick(now);
         if self.edge.is_some_and(|edge| seq <= edge) {
-            if is_in(&self.unreported, seq) && !self.would_overflow(seq) {
-                take_out(&mut self.unreported, seq);
-                self.miss(seq, seq);
-            }
             return true;
         }
         if self.held.iter().any(|h| h.0 == seq) {
@@ -296,7 +252,7 @@ impl Model {
     fn release(&mut self, at: usize, mut gap: Option<(u64, u64)>) {
         let (seq, _, body) = self.held.remove(at);
         if self.edge.is_none() {
-            self.join_at(seq);
+            self.expect(seq);
         }
         self.edge = Some(seq);
         if body == Body::Closed {
@@ -341,7 +297,7 @@ impl Model {
         let start = match self.edge {
             Some(edge) => edge + 1,
             None => {
-                self.join_at(seq);
+                self.expect(seq);
                 seq
             }
         };
@@ -360,32 +316,23 @@ impl Model {
     }
 
     fn miss(&mut self, first: u64, last: u64) {
-        self.missing.push((first.max(self.floor), last));
-        self.missing.retain(|range| range.0 <= range.1);
+        self.open.push((first, last));
         self.tidy();
     }
 
-    /// Nothing before the first was delivered.
-    fn join_at(&mut self, seq: u64) {
-        self.floor = if self.history_lost { seq } else { seq.min(1) };
-        if !self.history_lost && seq > 1 {
-            self.unreported.push((1, seq - 1));
-        }
-    }
-
-    fn deliver_missing(&mut self, seq: u64) {
-        take_out(&mut self.missing, seq);
-        if self.would_overflow(seq) {
-            self.unreported_floor = self.unreported.last().unwrap().1 + 1;
-            self.unreported.clear();
-        }
-        take_out(&mut self.unreported, seq);
-        self.tidy();
-    }
-
+    /// Joins the ranges that touch, and gives up the lowest that has had its notice.
     fn tidy(&mut self) {
-        tidy(&mut self.missing, MISSING, &mut self.floor);
-        tidy(&mut self.unreported, usize::MAX, &mut 0);
+        self.open.sort_unstable();
+        self.open.dedup_by(|next, before| {
+            let touches = before.1.saturating_add(1) >= next.0;
+            before.1 = if touches { next.1 } else { before.1 };
+            touches
+        });
+        if self.open.len() > self.most_open {
+            let told = self.open.iter().position(|range| range.0 >= self.first);
+            self.open
+                .remove(told.expect("no script splits the first range so often"));
+        }
     }
 }
 
@@ -404,19 +351,4 @@ fn take_out(ranges: &mut Vec<(u64, u64)>, seq: u64) {
     if seq < last {
         ranges.push((seq + 1, last));
     }
-}
-
-fn tidy(ranges: &mut Vec<(u64, u64)>, most: usize, floor: &mut u64) {
-    ranges.sort_unstable();
-    let mut joined: Vec<(u64, u64)> = Vec::new();
-    for (first, last) in ranges.drain(..) {
-        match joined.last_mut() {
-            Some(before) if before.1.saturating_add(1) >= first => before.1 = before.1.max(last),
-            _ => joined.push((first, last)),
-        }
-    }
-    while joined.len() > most {
-        *floor = joined.remove(0).1.saturating_add(1);
-    }
-    *ranges = joined;
 }

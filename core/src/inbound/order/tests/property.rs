@@ -2,10 +2,11 @@ use proptest::prelude::*;
 
 use super::model::Model;
 use super::*;
+use crate::collections::list::List;
 
 #[derive(Clone, Debug)]
 enum Op {
-    Offer { wait: u64, seq: u64, copy: bool },
+    Offer { wait: u64, seq: u64 },
     Close { wait: u64, seq: u64 },
     GiveUp { wait: u64, seq: u64 },
     Back { by: u64 },
@@ -28,7 +29,7 @@ fn seqs() -> impl Strategy<Value = u64> {
 fn ops() -> impl Strategy<Value = Op> {
     let wait = || 0..12_u64;
     prop_oneof![
-        10 => (wait(), seqs(), any::<bool>()).prop_map(|(wait, seq, copy)| Op::Offer { wait, seq, copy }),
+        10 => (wait(), seqs()).prop_map(|(wait, seq)| Op::Offer { wait, seq }),
         2 => (wait(), seqs()).prop_map(|(wait, seq)| Op::Close { wait, seq }),
         1 => (wait(), seqs()).prop_map(|(wait, seq)| Op::GiveUp { wait, seq }),
         1 => (0..30_u64).prop_map(|by| Op::Back { by }),
@@ -59,36 +60,34 @@ impl Reported {
 }
 
 /// Runs a script on the order and the model, compares them, and counts the kinds of result.
-fn compare<S>(mut order: Order<u32, S>, config: OrderConfig, room: usize, script: &[Op]) -> [u64; 6]
-where
-    S: AsRef<[Option<OrderSlot<u32>>]> + AsMut<[Option<OrderSlot<u32>>]>,
-{
+fn compare<S: Slots<u32>>(
+    mut order: Sequence<S>,
+    config: OrderConfig,
+    room: usize,
+    script: &[Op],
+) -> [u64; 5] {
     let mut model = Model::new(config, room);
+    model.most_open = S::Spans::CAPACITY - 1;
     let mut now = 1000;
-    let mut seen = [0; 6];
+    let mut seen = [0; 5];
     let mut reported = Reported::default();
     for (step, op) in script.iter().enumerate() {
         let item = step as u32;
         match *op {
-            Op::Offer { wait, seq, copy } => {
+            Op::Offer { wait, seq } => {
                 now += wait;
-                let result = order.offer(ms(now), seq, copy, item);
-                assert_eq!(
-                    result,
-                    model.offer(ms(now), seq, copy, item),
-                    "{step} {op:?}"
-                );
-                seen[0] += u64::from(matches!(result, OfferResult::Conflict(_)));
+                let result = order.offer(ms(now), seq, item);
+                assert_eq!(result, model.offer(ms(now), seq, item), "{step} {op:?}");
                 seen[1] += u64::from(matches!(result, OfferResult::Busy(_)));
                 seen[2] += u64::from(matches!(result, OfferResult::Duplicate(_)));
             }
             Op::Close { wait, seq } => {
                 now += wait;
                 order.handle_timeout(ms(now));
-                let decided = order.is_covered(seq);
+                let decided = order.record.covers(seq);
                 let closed = order.close(ms(now), seq);
                 assert_eq!(closed, model.close(ms(now), seq), "{step} {op:?}");
-                seen[5] += u64::from(!closed);
+                seen[0] += u64::from(!closed);
                 if closed && !decided {
                     reported.0.push((order.epoch, seq, seq));
                 }
@@ -142,7 +141,7 @@ where
                     order.begin(item.into(), at_one),
                     model.begin(item.into(), at_one)
                 );
-                order.set_outdated(outdated);
+                order.outdated = outdated;
                 model.outdated = outdated;
             }
         }
@@ -150,8 +149,8 @@ where
         assert_eq!(order.edge(), model.edge);
         assert_eq!(order.held(), model.held.len());
         assert_eq!(
-            order.history.missing.as_slice(),
-            &model.ranges()[..],
+            Vec::from_iter(order.record.open(true)),
+            model.open,
             "{step} {op:?}"
         );
         assert_eq!((order.late(), order.skips()), (model.late, model.skips));
@@ -166,7 +165,7 @@ where
     }
 }
 
-fn run(script: &[Op], capacity: usize, as_arrives: bool, sparse: bool) -> [u64; 6] {
+fn run(script: &[Op], capacity: usize, as_arrives: bool, sparse: bool) -> [u64; 5] {
     let config = OrderConfig {
         timeout: Duration::from_millis(20),
         max_held: capacity,
@@ -176,39 +175,36 @@ fn run(script: &[Op], capacity: usize, as_arrives: bool, sparse: bool) -> [u64; 
     let room = capacity + 1;
     match capacity {
         1 => compare(
-            Order::new([const { [const { None }; 1] }; 2], config),
+            Sequence::fixed([const { None }; 1], config),
             config,
             room,
             script,
         ),
         2 => compare(
-            Order::new([const { [const { None }; 2] }; 2], config),
+            Sequence::fixed([const { None }; 2], config),
             config,
             room,
             script,
         ),
         3 => compare(
-            Order::new([const { [const { None }; 3] }; 2], config),
+            Sequence::fixed([const { None }; 3], config),
             config,
             room,
             script,
         ),
         5 => compare(
-            Order::new([const { [const { None }; 5] }; 2], config),
+            Sequence::fixed([const { None }; 5], config),
             config,
             room,
             script,
         ),
         8 => compare(
-            Order::new(
-                [(); 2].map(|()| heapless::Vec::<_, 8>::from([const { None }; 8])),
-                config,
-            ),
+            Sequence::fixed([const { None }; 8], config),
             config,
             room,
             script,
         ),
-        more => compare(Order::growing(config), config, more + 1, script),
+        _ => compare(Sequence::growing(config), config, room, script),
     }
 }
 
@@ -221,7 +217,7 @@ fn matches_the_model_in_all_modes_and_sizes() {
         failure_persistence,
         ..Config::default()
     });
-    let totals = core::cell::RefCell::new([0_u64; 6]);
+    let totals = core::cell::RefCell::new([0_u64; 5]);
     let size = proptest::sample::select(&[1_usize, 2, 3, 5, 8, 13, 40, 100][..]);
     let script = proptest::collection::vec(ops(), 1..80);
     runner
@@ -238,7 +234,7 @@ fn matches_the_model_in_all_modes_and_sizes() {
             },
         )
         .unwrap();
-    let [conflicts, busy, duplicates, late, skipped, refused] = totals.into_inner();
-    assert!(conflicts > 100 && busy > 100 && duplicates > 100 && late > 100 && skipped > 100);
+    let [refused, busy, duplicates, late, skipped] = totals.into_inner();
+    assert!(busy > 100 && duplicates > 100 && late > 100 && skipped > 100);
     assert!(refused > 100);
 }
