@@ -159,8 +159,8 @@ impl Outbox {
     ///
     /// `slots` has the stored value of each slot in order, and an empty one for a slot that was
     /// never written. If a slot is damaged or missing while facts are stored, the outbox sends
-    /// nothing for 15 minutes, until any signature that the slot had has expired. One with a time
-    /// to live above ten minutes can last longer, and a reader that has it then gets `conflict`.
+    /// nothing for ten minutes, until it may replace any signature that the slot had. If a fact has
+    /// a longer time to live, a reader that has its first signature can get `conflict`.
     ///
     /// No record or value that the outbox writes exceeds `max_len` bytes. About 450 of them are
     /// overhead, and the topic and the payload share the rest. An update may change `max_len` and

@@ -9,9 +9,10 @@
 //! explains its `skipped`. All its signatures are one fact, so a second one that arrives is a
 //! repeat, and a `conflict` between them has no cause.
 //!
-//! Readers of 0.1.8 report such a `conflict` if two signatures have overlapping lifetimes, and
-//! today's readers would hide that. So rule 8 also holds for the outbox itself: once a signature
-//! has reached a reader, the outbox makes no overlapping one, unless it has withdrawn the first.
+//! A reader that cannot compare the payloads reports such a `conflict` if two signatures overlap in
+//! their times to live, and the bed's readers would hide that. So rule 8 also holds for the outbox
+//! itself: once a signature has reached a reader, the outbox makes no overlapping one, unless it
+//! has withdrawn the first.
 //!
 //! Of an outbox on disk, the checker sees only the sender. Its facts count as published once they
 //! are signed, and are owed once a station has accepted them.
@@ -25,8 +26,8 @@ use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::journal::{Entry, Fact, OutboxEvent};
 use crate::{NodeId, Now, WallMs};
 
-/// An outbox that has lost a slot waits this long, so a longer lifetime counts only as far.
-const LONGEST_LIFE_MS: u64 = 10 * 60 * 1000 + SKEW_MS;
+/// An outbox that has lost a slot waits this long, so a longer time to live counts only as far.
+const LONGEST_TTL_MS: u64 = 10 * 60 * 1000;
 
 #[derive(Debug, Default)]
 pub(super) struct Outboxes {
@@ -58,24 +59,26 @@ struct Record {
 struct Signature {
     /// The true time at which it was made.
     made: WallMs,
-    /// Its lifetime, by its node's clock.
+    /// Its date and the end of its time to live, by its node's clock.
     first: WallMs,
-    last: WallMs,
+    end: WallMs,
 }
 
 impl Signature {
     fn of(at: Moment, fact: &Fact) -> Self {
+        let end = fact.expiry().saturating_sub(SKEW_MS);
         Self {
             made: at.date,
             first: fact.date,
-            last: (fact.expiry()).min(fact.date.saturating_add(LONGEST_LIFE_MS)),
+            end: end.min(fact.date.saturating_add(LONGEST_TTL_MS)),
         }
     }
 
-    /// An outbox that has waited for the longest lifetime is not to blame if its clock goes back.
+    /// An outbox that has waited for the longest time is not to blame if its clock goes back.
     fn overlaps(&self, earlier: &Self) -> bool {
-        !crate::rules::twins::may_be_twins(self.first..=self.last, earlier.first..=earlier.last)
-            && self.made < earlier.made.saturating_add(LONGEST_LIFE_MS)
+        self.first < earlier.end
+            && earlier.first < self.end
+            && self.made < earlier.made.saturating_add(LONGEST_TTL_MS)
     }
 }
 

@@ -10,7 +10,7 @@
 //! | `once` | No fact is delivered twice. |
 //! | `order` | The facts of a topic arrive in the order of their storing. |
 //! | `cause` | No reader reports a loss. |
-//! | `twins` | No reader gets two signatures of a fact with overlapping lifetimes, which 0.1.8 calls a conflict. |
+//! | `twins` | No reader gets two signatures of a fact whose times to live overlap, which it may call a conflict. |
 
 mod draw;
 
@@ -23,6 +23,7 @@ use super::world::history::{Entry, History, Stream};
 use super::world::scenario::{Op, OutboxOp, Scenario};
 use super::{Options, Outcomes, Tally};
 use crate::collections::btree::BTreeSet;
+use crate::wire::SKEW_MS;
 
 const STEPS: u64 = 25;
 /// Longer than a row can wait for its signature to expire.
@@ -113,13 +114,13 @@ fn check(history: &History, found: &mut Findings) -> u64 {
     (owed.len() * history.streams.len()) as u64
 }
 
-/// Returns a fact whose signatures have reached this reader with overlapping lifetimes.
+/// Returns a fact whose signatures have reached this reader, and overlap in their times to live.
 fn find_overlap(stream: &Stream) -> Option<u32> {
     let events = stream.runs.iter().flat_map(|run| &run.events);
     let lifetimes = events.map(|(_, it)| (it.number, it.published_at, it.expires_at));
     let lifetimes: BTreeSet<_> = lifetimes.collect();
     let mut pairs = lifetimes.iter().zip(lifetimes.iter().skip(1));
     pairs.find_map(|((number, _, end), (next, start, _))| {
-        (number == next && !crate::rules::twins::may_replace(*end, *start)).then_some(*number)
+        (number == next && *start < end.saturating_sub(SKEW_MS)).then_some(*number)
     })
 }

@@ -100,13 +100,41 @@ fn an_expired_fact_is_reported_to_its_publisher_and_its_readers() {
 #[test]
 fn a_lost_answer_causes_no_repeat_however_long_the_power_is_off() {
     // A signature can be sent for 10 minutes, and expires after 15.
-    for (minutes, reasons) in [(1, &[][..]), (9, &[]), (12, &["expiring"]), (20, &[])] {
+    for minutes in [1, 9, 12, 20] {
         let mut site = Site::new();
         site.lose_answers(6, minutes * MINUTE);
         site.produce(1);
         site.assert_all_arrive();
         assert_eq!(site.arrivals(), Vec::from_iter(1..=8));
-        assert_eq!(site.reasons(), reasons, "after {minutes} minutes");
+        assert_eq!(site.reasons(), [""; 0], "after {minutes} minutes");
+    }
+}
+
+#[test]
+fn readings_flow_within_30_seconds_after_a_power_cut_of_the_realms_host() {
+    for seconds in [300, 590, 630, 840, 1200] {
+        let mut site = Site::new();
+        site.produce(1);
+        // The station stores three readings, but its answers never arrive.
+        site.bed.delay(site.device, SECOND);
+        (0..3).for_each(|_| site.submit(TOPIC, None).unwrap());
+        site.run_for(SECOND * 3 / 2);
+        assert_eq!(site.arrivals(), [1, 2, 3, 4]);
+        site.bed.cut(site.device);
+        let host = [site.bed.station(0), site.bed.distributor()];
+        host.into_iter().for_each(|part| site.bed.stop(part));
+        assert_eq!(site.flash.content.records.len(), 3);
+        for _ in 0..10 {
+            site.submit(TOPIC, None).unwrap();
+            site.run_for(seconds * SECOND / 10);
+        }
+        host.into_iter().for_each(|part| site.bed.restart(part));
+        site.bed.restore(site.device);
+        site.submit(TOPIC, None).unwrap();
+        let flows = site.run_until(30 * SECOND, |site| site.arrivals().len() >= 15);
+        assert!(flows, "after {seconds} s: {:?}", site.reasons());
+        site.assert_all_arrive();
+        assert_eq!(site.arrivals(), Vec::from_iter(1..=15));
     }
 }
 

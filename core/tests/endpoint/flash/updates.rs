@@ -24,20 +24,20 @@ fn minutes_after(change: fn(&mut Site)) -> u64 {
 }
 
 #[test]
-fn a_damaged_or_missing_slot_delays_the_facts_until_its_signature_has_expired() {
+fn a_damaged_or_missing_slot_delays_the_facts_until_its_signature_may_be_replaced() {
     assert_eq!(
         minutes_after(|site| site.flash.content.slots[1][40] ^= 1),
-        15
+        10
     );
     assert_eq!(
         minutes_after(|site| site.flash.content.slots[3].clear()),
-        15
+        10
     );
 }
 
 #[test]
 fn fewer_slots_delay_the_facts_and_more_slots_do_not() {
-    assert_eq!(minutes_after(|site| site.firmware.slots = 1), 15);
+    assert_eq!(minutes_after(|site| site.firmware.slots = 1), 10);
     assert_eq!(minutes_after(|site| site.firmware.slots = 9), 0);
 }
 
@@ -64,7 +64,7 @@ fn a_device_that_never_runs_for_long_outlasts_the_wait_for_a_damaged_slot() {
     for _ in 0..4 {
         site.run_for(10 * SECOND);
         arrived.push(site.arrivals().len());
-        site.cut_power(6 * MINUTE);
+        site.cut_power(4 * MINUTE);
     }
     assert_eq!(arrived, [5, 5, 5, 6]);
     site.assert_all_arrive();

@@ -69,7 +69,7 @@ fn duplicates(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
     rig.send(&mut link, [1, 2, 2, 4, 4, 3, 1, 4, 5])?;
     rig.expect_facts(&mut link, 2..=5)?;
-    // The lifetimes of these twins overlap, so a subscriber may also report a conflict.
+    // These twins overlap in their times to live, so a subscriber may also report a conflict.
     rig.alarms.retain(|notice| *notice != "conflict");
     link.queue_event(&rig.facts.changed(5, |draft| {
         draft.published_at = draft.published_at.saturating_add(1);

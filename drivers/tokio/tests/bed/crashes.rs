@@ -5,7 +5,7 @@ use std::path::Path;
 use tidings::testbed::CheckError;
 use tidings::{Sources, Start};
 use tidings_tokio::{Node, Reader};
-use tokio::time::{Duration, timeout};
+use tokio::time::{Duration, Instant, timeout};
 
 use crate::{ORDERS, folder, open, private_bed, sleep_ms};
 
@@ -120,4 +120,52 @@ async fn check_fails_if_a_program_stops_reading() {
     send_three(open(&bed, bed.invite("pump")).await).await;
     let error = bed.check().await.unwrap_err().to_string();
     assert!(error.contains("on desk, a reader has items"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outbox_flows_within_30_seconds_after_a_power_cut_of_the_realms_host() {
+    for seconds in [300, 590, 630, 840, 1200] {
+        let (bed, folder) = (private_bed(seconds), folder());
+        let (sensor, outbox) = (bed.invite("pump"), folder.path().join("outbox"));
+        let mut reader = resume(&open(&bed, bed.invite("desk")).await, folder.path()).await;
+        let pump = Node::open(bed.node_with_outbox(sensor, &outbox).unwrap());
+        let pump = pump.await.unwrap();
+        pump.send(ORDERS, &0).await.unwrap();
+        pump.drain(Duration::from_secs(30)).await.unwrap();
+        // The station stores a reading, but its answer never arrives.
+        bed.with(|bed| bed.delay(sensor, Duration::from_secs(1)));
+        pump.send(ORDERS, &1).await.unwrap();
+        let before = [next(&mut reader).await, next(&mut reader).await];
+        assert_eq!(before, [Some(0), Some(1)]);
+        let host = bed.with(|bed| [bed.station(0), bed.distributor()]);
+        bed.with(|bed| {
+            bed.cut(sensor);
+            host.into_iter().for_each(|part| bed.stop(part));
+        });
+        for value in 2..12 {
+            pump.send(ORDERS, &value).await.unwrap();
+            sleep_ms(seconds * 100).await;
+        }
+        let waiting = tidings_common::node::outbox::status(&outbox)
+            .unwrap()
+            .topics;
+        assert_eq!(waiting[0].waiting, 11);
+        bed.with(|bed| {
+            host.into_iter().for_each(|part| bed.restart(part));
+            bed.restore(sensor);
+        });
+        let returned = Instant::now();
+        pump.send(ORDERS, &12).await.unwrap();
+        // A notice of a loss would make `next` panic.
+        for value in 2..=12 {
+            assert_eq!(next(&mut reader).await, Some(value), "after {seconds} s");
+        }
+        let took = returned.elapsed();
+        assert!(
+            took <= Duration::from_secs(30),
+            "{took:?} after {seconds} s"
+        );
+        assert_eq!(next(&mut reader).await, None);
+        bed.check().await.unwrap();
+    }
 }

@@ -1,11 +1,11 @@
 //! Keeps the signatures of the oldest facts in the store's slots, and notices when some are lost.
 //!
-//! Readers report a `conflict` if a fact is signed again while its earlier signature is valid. So
-//! a signature is written to a slot before it is sent, and that slot is free again once its record
-//! has left the store. Every slot is written before the first record, and names the number of
-//! slots. A slot that is empty, unreadable or absent may therefore have had a signature.
+//! Readers can report a `conflict` if a fact is signed again within the time to live of its earlier
+//! signature. So a signature is written to a slot before it is sent, and that slot is free again
+//! once its record has left the store. Every slot is written before the first record, and names the
+//! number of slots. A slot that is empty, unreadable or absent may therefore have had a signature.
 //!
-//! The outbox is then *quiet*, and signs nothing until that signature has expired. It stores the
+//! The outbox is then *quiet*, and signs nothing until that time to live has passed. It stores the
 //! end of the quiet time as it repairs the slots, so that a device that never runs for so long
 //! still gets to send. An outbox of another node or version is quiet in the same way when it meets
 //! our slots, so overwriting its slots costs it nothing.
@@ -14,11 +14,11 @@ use alloc::vec::Vec;
 
 use super::format::{Checksum, SlotValue, Unreadable};
 use crate::outbox::Signature;
-use crate::wire::LIFETIME_MS;
+use crate::wire::DEFAULT_TTL_MS;
 use crate::{Duration, Instant, Now, WallMs};
 
-/// A second more than the life of a signature without a time to live of its own.
-const QUIET_MS: u64 = LIFETIME_MS + 1_000;
+/// A second more than the time to live of a fact that has none of its own.
+const QUIET_MS: u64 = DEFAULT_TTL_MS as u64 + 1_000;
 
 #[derive(Debug)]
 pub(super) struct Slots {

@@ -117,7 +117,7 @@ impl fmt::Display for Why {
                 f.write_str("later firmware has stored this fact; update again, or discard it")
             }
             Reason::SlotLost => f.write_str(
-                "a slot is damaged or missing, so its signature must expire; wait 15 minutes",
+                "a slot is damaged or missing, so its signature must expire; wait ten minutes",
             ),
             Reason::StoreFailed(task) => {
                 f.write_str("the store keeps failing to ")?;

@@ -98,7 +98,7 @@ impl Outbox {
     /// Says why the bed has not settled, if a lost slot is the reason.
     pub(super) fn doubt(&self) -> Option<&'static str> {
         self.is_quiet.then_some(
-            "has not passed every slot as its outbox had written it, so the stored facts wait 15 \
+            "has not passed every slot as its outbox had written it, so the stored facts wait ten \
              minutes",
         )
     }

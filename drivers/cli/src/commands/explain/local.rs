@@ -115,7 +115,7 @@ const FLASH: &[Row] = &[
     [
         "slot_lost",
         "a slot is damaged or missing, so the signature that it may have had must expire first",
-        "wait 15 minutes. if that repeats, check that the driver stores every slot",
+        "wait ten minutes. if that repeats, check that the driver stores every slot",
     ],
     [
         "no_subscriber",

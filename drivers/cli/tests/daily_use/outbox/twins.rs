@@ -93,6 +93,13 @@ fn a_restart_after_three_days_sends_twins() {
     in_a_realm_of_up("+3d");
 }
 
+/// The first signatures can no longer be sent, but have not expired.
+#[test]
+#[ignore = "slow"]
+fn a_restart_after_eleven_minutes_sends_twins_at_once() {
+    in_a_realm_of_up("+11m");
+}
+
 /// The publisher dies at the first station, and returns at the second.
 fn at_two_stations(site: &Site, [first, second]: [&str; 2]) {
     site.keygen("pump.key");
