@@ -446,10 +446,12 @@ impl fmt::Display for Notice {
         if let Some(sequence) = self.numbering() {
             write!(f, "; {sequence}")?;
         }
-        let (from, to) = self.window();
-        match (from.as_millis(), to.as_millis()) {
-            (from, to) if from < to => write!(f, "; from {from} to {to} (Unix ms)"),
-            (from, to) if from == to => write!(f, "; at {from} (Unix ms)"),
+        // A time of 0 is unknown.
+        match self.window() {
+            (_, to) if to.as_millis() == 0 => Ok(()),
+            (from, to) if from.as_millis() == 0 => write!(f, "; until {to}"),
+            (from, to) if from < to => write!(f, "; from {from} to {to}"),
+            (from, to) if from == to => write!(f, "; at {from}"),
             _ => Ok(()),
         }
     }
@@ -485,22 +487,45 @@ mod tests {
     }
 
     #[test]
-    fn display_includes_the_reason_and_the_window() {
-        let (from, to) = (WallMs::new(10), WallMs::new(20));
-        let gap = Notice::Gap {
+    #[cfg(feature = "std")]
+    fn display_includes_the_reason_and_the_window_as_dates() {
+        let (unknown, from) = (WallMs::new(0), WallMs::new(1_796_040_000_000));
+        let gap = |from| Notice::Gap {
             from,
-            to,
+            to: WallMs::new(1_796_040_041_200),
             reason: GapReason::Expired,
             count: Some(4),
         };
         assert_eq!(
-            gap.to_string(),
-            "gap: up to 4 may be missing (expired); from 10 to 20 (Unix ms)"
+            gap(from).to_string(),
+            "gap: up to 4 may be missing (expired); \
+             from 2026-11-30T12:00:00.000Z to 2026-11-30T12:00:41.200Z"
+        );
+        assert_eq!(
+            gap(unknown).to_string(),
+            "gap: up to 4 may be missing (expired); until 2026-11-30T12:00:41.200Z"
         );
         let reason = CloseReason::Io;
+        let interrupted = |from| Notice::Interrupted { from, reason }.to_string();
+        let text = "interrupted: no station carries the subscription (io)";
+        assert_eq!(interrupted(unknown), text);
         assert_eq!(
-            Notice::Interrupted { from, reason }.to_string(),
-            "interrupted: no station carries the subscription (io); at 10 (Unix ms)"
+            interrupted(from),
+            format!("{text}; at 2026-11-30T12:00:00.000Z")
         );
+    }
+
+    #[test]
+    #[cfg(feature = "std")]
+    fn display_shows_a_proof_as_dates() {
+        let proof = Proof {
+            publisher: NodeId::new([0xab; 32]),
+            from: Some(WallMs::new(1_796_040_000_000)),
+            until: WallMs::new(1_796_040_041_200),
+            is_closed: true,
+        };
+        let text = Notice::Tally { proof }.to_string();
+        let span = "from 2026-11-30T12:00:00.000Z until 2026-11-30T12:00:41.200Z, closed";
+        assert!(text.ends_with(span), "{text}");
     }
 }

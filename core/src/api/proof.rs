@@ -36,13 +36,13 @@ impl Proof {
 
 impl fmt::Display for Proof {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (publisher, until) = (self.publisher, self.until.as_millis());
-        match self.from.map(WallMs::as_millis) {
+        let (publisher, until) = (self.publisher, self.until);
+        match self.from {
             Some(from) => write!(f, "publisher {publisher} is complete from {from}"),
             None => write!(f, "publisher {publisher} is complete from the beginning"),
         }?;
         let closed = if self.is_closed { ", closed" } else { "" };
-        write!(f, " until {until} (Unix ms){closed}")
+        write!(f, " until {until}{closed}")
     }
 }
 

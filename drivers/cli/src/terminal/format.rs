@@ -123,7 +123,7 @@ mod tests {
         assert_eq!(utc(951_782_400_000), "2000-02-29T00:00:00.000Z");
         assert_eq!(utc(1_709_251_199_999), "2024-02-29T23:59:59.999Z");
         assert_eq!(utc(1_796_000_000_123), "2026-11-30T00:53:20.123Z");
-        assert_eq!(utc(u64::MAX), format!("{} ms", u64::MAX));
+        assert_eq!(utc(u64::MAX), format!("{} Unix ms", u64::MAX));
     }
 
     #[test]
@@ -131,7 +131,7 @@ mod tests {
         let at = 1_796_000_000_123;
         assert_eq!(clock(at, at + 1000), "00:53:20");
         assert_eq!(clock(at, at + 86_400_000), "2026-11-30 00:53:20");
-        assert_eq!(clock(u64::MAX, at), format!("{} ms", u64::MAX));
+        assert_eq!(clock(u64::MAX, at), format!("{} Unix ms", u64::MAX));
     }
 
     #[test]

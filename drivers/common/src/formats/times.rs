@@ -1,16 +1,12 @@
 //! Formats times and durations for log and error messages.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
-/// The end of year 9999, in Unix milliseconds.
-const LAST_DATE: u64 = 253_402_300_799_999;
+use tidings::WallMs;
 
 /// Unix milliseconds as `2026-11-29T23:12:56.123Z`, or as a number if that is after year 9999.
 pub fn utc(millis: u64) -> String {
-    if millis > LAST_DATE {
-        return format!("{millis} ms");
-    }
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(millis)).to_string()
+    WallMs::new(millis).to_string()
 }
 
 /// A duration as `420 ms`, `12.3 s`, `2 min 5 s` or `3 h 12 min`.

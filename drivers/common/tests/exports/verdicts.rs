@@ -58,7 +58,7 @@ fn a_new_outbox_passes_by_name_or_before_the_demanded_time_and_excuses_no_loss()
     let early = accepting().complete_until(life.now.saturating_add(1));
     let message = early.verify(whole.as_bytes()).unwrap_err().to_string();
     assert!(
-        message.contains(&format!("complete from {}", began.as_millis())),
+        message.contains(&format!("complete from {began}")),
         "{message}"
     );
     let swapped = text([4, 5, 6, 0, 1, 3].map(|at| &life.lines[at]));

@@ -111,7 +111,7 @@ export function showNotice(notice) {
  * @param {import("tidings").Notice} notice
  */
 function describe({ notice, text, from, to }) {
-  const what = text.replace(`${notice}: `, "").replace(/; [^;]*\(Unix ms\)$/, "");
+  const what = text.replace(`${notice}: `, "").replace(/; (at|from|until) [^;]*Z$/, "");
   if (!from) return what;
   return to ? `${what}, from ${clock(from)} to ${clock(to)}` : `${what}, since ${clock(from)}`;
 }
