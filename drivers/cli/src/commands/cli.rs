@@ -103,7 +103,7 @@ pub(crate) enum Command {
     /// Create an organisation, and delegate, revoke and grant in its name
     #[command(subcommand)]
     Org(OrgCommand),
-    /// Show, send or drop the facts that wait in a node's outbox
+    /// Show, print, send or drop the facts that wait in a node's outbox
     #[command(subcommand)]
     Outbox(OutboxCommand),
     /// Publish a message, lines of text, JSON values or a whole file

@@ -1,6 +1,8 @@
-//! `tidings outbox`: shows, sends and drops the messages in an *outbox*, the folder in which a
-//! publisher stores them until a station accepts them. An operator uses it to inspect or clear a
-//! backlog.
+//! `tidings outbox`: shows, prints, sends and drops the messages in an *outbox*, the folder in
+//! which a publisher stores them until a station accepts them. An operator uses it to inspect,
+//! rescue or clear a backlog.
+
+mod printing;
 
 use std::fmt::Write;
 use std::path::PathBuf;
@@ -26,6 +28,27 @@ use crate::values::parse;
 /// The text shows this many topics, those with the oldest facts first.
 const SHOWN_TOPICS: usize = 20;
 
+const PRINT_HELP: &str = "\
+It needs no key and no station, and deletes nothing. It exits with 1 if some facts are damaged
+or have been deleted. Each line has these fields:
+
+  topic             The fact's topic
+  stored_at         When it was stored, in Unix milliseconds
+  ttl_ms            Its time to live, if it was given one
+  set_aside         Why it was set aside, if it was
+  may_have_arrived  true if it was sent without an answer, so that readers may have it
+  payload           Its value, unencrypted. A byte string appears as {\"bytes\":\"HEX\"}
+  payload_cbor      The exact payload in hex, which pub --stored publishes
+
+To publish the facts of a replaced sensor with the new key:
+  tidings outbox print old/outbox >facts.jsonl
+  tidings pub demo/acme/pump facts.jsonl --stored --config pump/node.toml
+
+To move facts from a wrong topic to the right one:
+  tidings outbox print pump/outbox --topic demo/acme/pmup >facts.jsonl
+  tidings pub demo/acme/pump facts.jsonl --stored=demo/acme/pmup --config pump/node.toml
+  tidings outbox drop pump/outbox --topic demo/acme/pmup";
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum OutboxCommand {
     /// Delete the facts that were set aside, or the waiting facts of one topic
@@ -33,6 +56,15 @@ pub(crate) enum OutboxCommand {
         #[command(flatten)]
         folder: ConfiguredFolder,
         /// Delete the waiting facts of this topic instead; readers may never learn of them
+        #[arg(long, value_name = "TOPIC")]
+        topic: Option<String>,
+    },
+    /// Print the waiting and the set-aside facts as JSON lines, for pub --stored
+    #[command(after_help = PRINT_HELP)]
+    Print {
+        #[command(flatten)]
+        folder: ConfiguredFolder,
+        /// Print only the facts of this topic
         #[arg(long, value_name = "TOPIC")]
         topic: Option<String>,
     },
@@ -113,6 +145,7 @@ pub(crate) async fn run(command: OutboxCommand) -> Result<Exit, Failure> {
             }
             Ok(Exit::Done)
         }
+        OutboxCommand::Print { folder, topic } => printing::run(&folder.path()?, topic.as_deref()),
         OutboxCommand::Send(args) => send(*args).await,
         OutboxCommand::Status { folder, json } => {
             let mut status = outbox::status(&folder.path()?)?;
@@ -201,7 +234,7 @@ fn as_text(status: &Status) -> String {
         let (facts, program) = (counted(status.set_aside, "fact"), program());
         writeln!(
             text,
-            "set aside: {facts}; {program} outbox drop deletes them"
+            "set aside: {facts}; {program} outbox drop deletes them, and outbox print shows them"
         )
         .ok();
         for note in &status.notes {

@@ -13,6 +13,7 @@ mod json_stream;
 mod ledger;
 mod lines;
 mod record;
+mod stored;
 mod storing;
 
 use std::time::Duration;
@@ -190,6 +191,7 @@ impl Sender<'_> {
                 let why = format!("the wire cannot carry it ({fault})");
                 return self.reject(&why, "simplify the value");
             }
+            Content::Refused { why, next_step } => return self.reject(&why, next_step),
             Content::Invalid { why, bytes: None } => return self.reject(&why, "split it"),
             Content::Invalid {
                 why,

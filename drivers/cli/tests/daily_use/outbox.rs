@@ -5,6 +5,7 @@ mod copies;
 mod expiry;
 mod kills;
 mod mobile;
+mod printing;
 mod refusals;
 mod twins;
 

@@ -34,6 +34,10 @@ pub(crate) struct PubArgs {
     /// Publish the whole input as one byte string
     #[arg(long)]
     pub(crate) raw: bool,
+    /// Publish the payloads in the output of tidings outbox print, unchanged. Its facts must have
+    /// been stored for this topic, or for OLD
+    #[arg(long, value_name = "OLD", require_equals = true, conflicts_with_all = ["message", "json", "lines", "raw", "clear"])]
+    pub(crate) stored: Option<Option<String>>,
     /// Remove the topic's last value, by publishing null; reads no input
     #[arg(long, conflicts_with_all = ["file", "message", "json", "lines", "raw", "on_invalid", "one", "ttl"])]
     pub(crate) clear: bool,

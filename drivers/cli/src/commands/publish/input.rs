@@ -22,6 +22,7 @@ use super::args::PubArgs;
 use super::json_stream::JsonStream;
 use super::lines::{LineSplitter, MAX_BYTES};
 use super::record::{Content, Record};
+use super::stored::StoredLines;
 use crate::files::textfile;
 use crate::terminal::blocking::Blocking;
 use crate::terminal::exit::Failure;
@@ -98,6 +99,11 @@ impl Source {
         let counter = Arc::clone(&total);
         let (raw, json, message) = (args.raw, args.json, args.message.clone());
         let (clears, has_ttl) = (args.clear, args.ttl.is_some());
+        let format = match StoredLines::new(args) {
+            Some(stored) => Format::Stored(stored),
+            None if json => Format::Json(JsonStream::default()),
+            None => Format::Text,
+        };
         std::thread::spawn(move || {
             let (first, reading_since) = (Cell::new(Some(begun)), Cell::new(Instant::now()));
             let send = |records: Vec<Record>| {
@@ -122,7 +128,7 @@ impl Source {
                 Some(text) if !json => send_whole(Content::Text(
                     text.trim_start_matches('\u{feff}').to_owned(),
                 )),
-                _ => read_lines(self.reader, json.then(JsonStream::default), send),
+                _ => read_lines(self.reader, format, send),
             };
             if let Err(error) = result {
                 let message = format!("cannot read {}: {}", self.name, textfile::describe(&error));
@@ -171,9 +177,16 @@ fn read_whole(reader: impl Read) -> io::Result<Content> {
     })
 }
 
+/// How lines become records.
+enum Format {
+    Text,
+    Json(JsonStream),
+    Stored(StoredLines),
+}
+
 fn read_lines(
     mut reader: impl Read,
-    mut json: Option<JsonStream>,
+    mut format: Format,
     send: impl Fn(Vec<Record>) -> io::Result<()>,
 ) -> io::Result<()> {
     let mut splitter = LineSplitter::default();
@@ -192,14 +205,18 @@ fn read_lines(
             textfile::check_encoding(&start)?;
         }
         let lines = splitter.feed(chunk);
-        if let Some(json) = &mut json {
-            json.feed(lines);
-            send(json.batch(chunk.is_empty()))?;
-            while json.has_waiting(chunk.is_empty()) {
+        match &mut format {
+            Format::Text => send(lines.into_iter().map(Record::text).collect())?,
+            Format::Json(json) => {
+                json.feed(lines);
                 send(json.batch(chunk.is_empty()))?;
+                while json.has_waiting(chunk.is_empty()) {
+                    send(json.batch(chunk.is_empty()))?;
+                }
             }
-        } else {
-            send(lines.into_iter().map(Record::text).collect())?;
+            Format::Stored(stored) => {
+                send(lines.into_iter().filter_map(|it| stored.read(it)).collect())?;
+            }
         }
         if chunk.is_empty() {
             return Ok(());

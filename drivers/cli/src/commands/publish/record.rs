@@ -20,6 +20,11 @@ pub(super) enum Content {
     Bytes(Vec<u8>),
     /// What `--clear` publishes in place of an input.
     Clearing,
+    /// A line that must not be published in any form.
+    Refused {
+        why: String,
+        next_step: &'static str,
+    },
     /// Input that is not in the requested format. `bytes` is `None` if it was too long to keep.
     Invalid {
         why: String,

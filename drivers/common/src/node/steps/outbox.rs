@@ -37,8 +37,8 @@ use super::check_keys;
 use super::{Log, Subject, lock};
 use crate::files::FileError;
 use crate::simulation::TimeSource;
-use crate::store::outbox_store::{Appended, Cause, Entry, Folder, OutboxStore};
-pub use crate::store::outbox_store::{Status, TopicStatus};
+use crate::store::outbox_store::{Appended, Cause, Entry, Folder, Listing, OutboxStore};
+pub use crate::store::outbox_store::{Listed, Status, StoredFact, TopicStatus};
 use crate::{ClientRef, EpochFile, NodeError};
 
 /// How long a fact waits for the write lock. Only a stopped process holds it for that long.
@@ -232,9 +232,32 @@ impl Drop for Outbox {
 /// # Errors
 /// The folder has no usable outbox.
 pub fn status(folder: &Path) -> Result<Status, FileError> {
-    match Files::peek(folder, OutboxStore::status) {
-        Some(status) => Ok(status),
-        None => Files::visit(Folder::new(folder), |store| store.status()),
+    inspect(folder, OutboxStore::status)
+}
+
+/// Reads the facts that were set aside and then the waiting ones, a page at a time, for one topic
+/// or for all. It deletes nothing and needs no key, and other processes may have the outbox open.
+///
+/// # Errors
+/// The folder has no usable outbox.
+pub fn facts<'a>(
+    folder: &'a Path,
+    topic: Option<&str>,
+) -> Result<impl Iterator<Item = Result<Vec<Listed>, FileError>> + use<'a>, FileError> {
+    let mut listing = inspect(folder, |store| Listing::new(store, topic))?;
+    Ok(std::iter::from_fn(move || {
+        (!listing.is_over()).then(|| inspect(folder, |store| listing.next_page(store)))
+    }))
+}
+
+/// Reads without writing, unless the outbox is in use or must recover from a crash.
+fn inspect<T>(
+    folder: &Path,
+    mut read: impl FnMut(&OutboxStore) -> Result<T, Cause>,
+) -> Result<T, FileError> {
+    match Files::peek(folder, &mut read) {
+        Some(found) => Ok(found),
+        None => Files::visit(Folder::new(folder), |store| read(store)),
     }
 }
 

@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use bytes::{Buf, BufMut, Bytes};
 use sha2::{Digest, Sha256};
-use tidings::outbox::{Fact, Queue, QueueId, Row, Signature};
+use tidings::outbox::{Fact, Queue, QueueId, Row, Signature, Unsendable};
 use tidings::tally::Book;
 use tidings::{NodeId, RealmId, WallMs};
 
@@ -282,9 +282,44 @@ pub(super) fn note_row(key: u64, count: u64, note: &str, value: &[u8]) -> Write 
     })
 }
 
-pub(super) fn decode_note(mut body: &[u8]) -> Option<String> {
+pub(super) fn decode_note(body: &[u8]) -> Option<String> {
+    decode_aside(body).map(|(note, _)| note)
+}
+
+/// Returns the note, and the body of the fact's row if there is one.
+pub(super) fn decode_aside(mut body: &[u8]) -> Option<(String, &[u8])> {
     body.try_get_u64().ok()?;
-    take_text(&mut body)
+    let note = take_text(&mut body)?;
+    // The value begins with the checksum of the row that it came from.
+    Some((note, body.get(size_of::<u32>()..).unwrap_or_default()))
+}
+
+/// The note for one fact. It is the only record of that fact's topic.
+pub(super) fn fact_note(topic: &str, reason: Unsendable) -> String {
+    format!("a fact of {topic:?}: {reason}")
+}
+
+/// Returns the topic and the reason of a [`fact_note`].
+pub(super) fn split_note(note: &str) -> Option<(String, &str)> {
+    let (mut rest, mut topic) = (note.strip_prefix("a fact of \"")?.chars(), String::new());
+    loop {
+        topic.push(match rest.next()? {
+            '"' => return Some((topic, rest.as_str().strip_prefix(": ")?)),
+            '\\' => match rest.next()? {
+                '0' => '\0',
+                'n' => '\n',
+                'r' => '\r',
+                't' => '\t',
+                'u' => {
+                    let (code, after) = rest.as_str().strip_prefix('{')?.split_once('}')?;
+                    rest = after.chars();
+                    char::from_u32(u32::from_str_radix(code, 16).ok()?)?
+                }
+                quoted => quoted,
+            },
+            plain => plain,
+        });
+    }
 }
 
 pub(super) fn take_id(body: &mut &[u8]) -> Option<[u8; 32]> {
@@ -312,4 +347,25 @@ pub(super) fn required<T>(
 
 pub(super) fn damaged() -> Cause {
     Cause::Damaged("its header is invalid".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_note_gives_back_any_topic() {
+        let reason = Unsendable::TooLarge;
+        for topic in [
+            "demo/a",
+            "é/\": x\\n'",
+            "a/\0\n\r\t\u{1b}\u{202e}e\u{301}\\",
+        ] {
+            let note = fact_note(topic, reason);
+            assert_eq!(
+                split_note(&note),
+                Some((topic.into(), &*reason.to_string()))
+            );
+        }
+    }
 }

@@ -13,7 +13,7 @@ use tidings::tally;
 
 use super::header::{self, Busy, Changes};
 use super::layout::{ASIDE, FACTS, SIGNED, aside_row, decode_fact, decode_signatures};
-use super::layout::{key, signatures_row};
+use super::layout::{fact_note, key, signatures_row};
 use super::{Cause, OutboxStore, number};
 use crate::store::sqlite::failure::diagnose;
 use crate::store::sqlite::rows::{Rows, Table};
@@ -139,7 +139,7 @@ fn write(rows: &Rows, commit: &Commit, values: &[Vec<u8>], deletes: bool) -> Res
     let mut changes = Changes::begin(rows)?;
     for (fact, value) in commit.set_aside.iter().zip(values) {
         if changes.queue(fact.queue)?.rows.contains(&fact.index) {
-            let note = format!("a fact of {:?}: {}", fact.topic, fact.reason);
+            let note = fact_note(&fact.topic, fact.reason);
             rows.apply(&aside_row(&mut changes.totals, 1, &note, value))?;
         }
     }
