@@ -30,7 +30,7 @@ pub(crate) fn unproven(reason: UnprovenReason, proof: Option<&Proof>, filter: &s
             "a proof starts again after each loss. if none is reported, export with --since start, or pass --complete-from"
         }
         UnprovenReason::EndsEarly => {
-            "wait for its next tally, or pass an earlier time to --complete"
+            "pass an earlier time to --complete, or read again after its next tally. facts that wait in its outbox hold the proof back, so check tidings outbox status on its host"
         }
         _ => code.advice,
     };

@@ -292,6 +292,7 @@ pub(crate) fn verdict_online(verifier: Verifier, text: &str, terms: &[Record]) -
         Fault::NewOutbox { .. } => "new_outbox",
         Fault::LeftUnproved { .. } => "left_unproved",
         Fault::NoSuccessor(_) => "no_successor",
+        Fault::HeldBack { .. } => "held_back",
         Fault::Overdue { .. } => "overdue",
     };
     match verify_online(verifier, text, terms) {

@@ -28,6 +28,9 @@ pub enum Fault {
     NewOutbox { proof: Proof, at: WallMs },
     /// The publisher's membership ended `at` this time, without a closing tally shortly before.
     LeftUnproved { proof: Proof, at: WallMs },
+    /// The proof ends early, although the publisher has signed a later tally `at` this time.
+    /// Something still waited in its outbox, so further tallies alone do not help.
+    HeldBack { proof: Proof, at: WallMs },
     /// Only former members have proofs, such as this one, and none reaches the demanded time.
     NoSuccessor(Proof),
     /// The tally of these facts is overdue. `last` is the date of the newest one.
@@ -71,6 +74,15 @@ impl Fault {
         })
     }
 
+    /// The publisher that it is about.
+    pub fn publisher(&self) -> Option<NodeId> {
+        match self.to_notice() {
+            Notice::Unproven { publisher, .. } => Some(publisher),
+            Notice::Skipped { of, .. } => Some(of.publisher),
+            _ => None,
+        }
+    }
+
     /// The notice that comes closest.
     pub fn to_notice(&self) -> Notice {
         let (publisher, reason, proof) = match *self {
@@ -78,9 +90,9 @@ impl Fault {
             Self::NewOutbox { proof, .. } => {
                 (proof.publisher, UnprovenReason::BrokenChain, Some(proof))
             }
-            Self::LeftUnproved { proof, .. } | Self::NoSuccessor(proof) => {
-                (proof.publisher, UnprovenReason::EndsEarly, Some(proof))
-            }
+            Self::HeldBack { proof, .. }
+            | Self::LeftUnproved { proof, .. }
+            | Self::NoSuccessor(proof) => (proof.publisher, UnprovenReason::EndsEarly, Some(proof)),
             Self::Overdue { publisher, .. } => (publisher, UnprovenReason::NoTally, None),
         };
         Notice::Unproven {

@@ -67,7 +67,7 @@ impl Verdict<'_> {
         }
         let proof = reported_proof(chains, current);
         if starts_in_time && Some(proof.until) < self.required.demand.until {
-            self.judge_early_end(proof, chains[current].tally_timeout, left_at);
+            self.judge_early_end(proof, &chains[current], left_at);
         }
     }
 
@@ -98,16 +98,17 @@ impl Verdict<'_> {
 
     /// Checks a proof that ends before the required time, which is acceptable only for a former
     /// member.
-    fn judge_early_end(&mut self, proof: Proof, tally_timeout: u64, left_at: Option<WallMs>) {
+    fn judge_early_end(&mut self, proof: Proof, chain: &Chain, left_at: Option<WallMs>) {
         let (demand, publisher) = (self.required.demand, proof.publisher);
         let Some(at) = left_at.filter(|at| Some(*at) <= demand.until) else {
-            return self.faults.push(Fault::unproven(
-                publisher,
-                UnprovenReason::EndsEarly,
-                Some(proof),
-            ));
+            let at = chain.ended;
+            let is_held = !proof.is_closed && Some(at) >= demand.until;
+            return self.faults.push(match is_held {
+                true => Fault::HeldBack { proof, at },
+                false => Fault::unproven(publisher, UnprovenReason::EndsEarly, Some(proof)),
+            });
         };
-        let is_met = demand.accepts_end(proof, tally_timeout, at);
+        let is_met = demand.accepts_end(proof, chain.tally_timeout, at);
         match is_met || self.required.new_outboxes.contains(&publisher) {
             true => self.report.remarks.push(Remark::Left { publisher, at }),
             false => self.faults.push(Fault::LeftUnproved { proof, at }),

@@ -18,7 +18,11 @@ use crate::commands::explain;
 use crate::terminal::format::{self, clock, count};
 use crate::terminal::proofs;
 use crate::terminal::stderr::log;
+use crate::values::names::shown;
 use crate::values::payload;
+
+/// A reader tracks the proofs of this many publishers.
+const MAX_NAMES: usize = 65_536;
 
 /// Prints items in the format that the command line selects.
 #[derive(Debug)]
@@ -33,6 +37,8 @@ pub(crate) struct Printer {
     filter: String,
     /// The latest proof of each publisher, until a replay ends. It would log one for every tally.
     held_proofs: Option<BTreeMap<NodeId, Proof>>,
+    /// With `--complete`, the names that publishers' facts have had, for the notices of a failure.
+    names: Option<BTreeMap<NodeId, String>>,
     /// The start of the current interruption.
     interrupted: Option<WallMs>,
     /// When this run began. An interruption can reach further back after a replay, a resume or a
@@ -60,6 +66,7 @@ impl Printer {
             stations: args.node.stations.clone(),
             filter: args.filter.clone(),
             held_proofs: (args.complete.demand().is_some() && !args.json).then(BTreeMap::new),
+            names: (args.complete.demand().is_some() && !args.json).then(BTreeMap::new),
             interrupted: None,
             began: WallMs::new(format::now()),
             advised: BTreeSet::new(),
@@ -69,6 +76,11 @@ impl Printer {
 
     /// Appends a fact. With `--signed`, a line with its publisher's term may come first.
     pub(crate) fn fact(&mut self, out: &mut Vec<u8>, fact: &Delivery) {
+        if let Some((names, name)) = self.names.as_mut().zip(fact.name())
+            && names.len() < MAX_NAMES
+        {
+            names.entry(fact.publisher()).or_insert_with(|| name.into());
+        }
         let start = out.len();
         if self.raw {
             payload::write_raw(out, fact.payload());
@@ -209,7 +221,11 @@ impl Printer {
                     "{code}: station {peer} may have more facts. they follow when it is reached"
                 )
             }
-            Notice::Overdue { proof } | Notice::Tally { proof } => {
+            Notice::Overdue { proof } => {
+                let described = proofs::describe(proof, &self.filter);
+                format!("{code}: {}: {described}", self.named(proof.publisher))
+            }
+            Notice::Tally { proof } => {
                 let described = proofs::describe(proof, &self.filter);
                 format!("{code}: {}: {described}", proof.publisher)
             }
@@ -219,7 +235,7 @@ impl Printer {
                 proof,
             } => {
                 let why = proofs::unproven(*reason, proof.as_ref(), &self.filter);
-                format!("{code}: {publisher}: {why}")
+                format!("{code}: {}: {why}", self.named(*publisher))
             }
             Notice::Restarted { of, greater } => {
                 let which = if *greater {
@@ -266,6 +282,14 @@ impl Printer {
             }
             Notice::Warning { table, fill } => format!("{code}: {table} is {fill} % full"),
             _ => format!("{code}: see tidings explain"),
+        }
+    }
+
+    /// Names can be reused, so the id stays.
+    fn named(&self, publisher: NodeId) -> String {
+        match self.names.as_ref().and_then(|names| names.get(&publisher)) {
+            Some(name) => format!("{} ({publisher})", shown(name)),
+            None => publisher.to_string(),
         }
     }
 }
@@ -320,6 +344,7 @@ mod tests {
             stations: Vec::new(),
             filter: String::new(),
             held_proofs: None,
+            names: None,
             interrupted: None,
             began: WallMs::new(NOON),
             advised: BTreeSet::new(),

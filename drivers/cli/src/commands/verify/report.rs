@@ -2,7 +2,8 @@
 //! publisher's messages it proves complete, or which messages it lacks. The report also has the
 //! warnings, and says when each publisher was a member.
 //!
-//! Programs read the lines in a pipe, so those keep their form. A terminal gets a summary.
+//! Programs read the report of a pass in a pipe, so its lines keep their form. A terminal gets a
+//! summary.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,7 +57,8 @@ impl Style<'_> {
         let lacking = report.ranges.iter().filter(|range| range.lacks_start);
         let lacking = lacking.map(|range| describe_lacking_start(range, &terms));
         lines.extend(self.list("warning", lacking));
-        lines.extend(self.warnings(&report.remarks, &names));
+        let warnings = report.remarks.iter().map(|it| warning(it, &names));
+        lines.extend(self.list("warning", warnings));
         lines.extend(self.proofs(&report.proofs, &names));
         let limits = match report.proofs.is_empty() {
             true => {
@@ -68,13 +70,12 @@ impl Style<'_> {
         lines.into_iter().map(|line| line + "\n").collect()
     }
 
-    /// One line for each loss, and then for each proof that remains. In a pipe, those lines have
-    /// bare ids, and the lines of the terms add the names.
+    /// One line for each loss, and then the warnings and the remaining proofs of the publishers
+    /// that have one. The others share one line, so that a fleet does not bury the failure.
     pub(super) fn describe_failure(&self, findings: &Findings, remaining: &[Proof]) -> Vec<String> {
-        let (names, bare) = (Names::new(&findings.terms), Names::default());
-        let inline = if self.is_terminal { &names } else { &bare };
+        let names = Names::new(&findings.terms);
         let faults = findings.faults.iter().map(|fault| match fault {
-            Fault::Loss(loss) => self.describe_loss(loss, inline),
+            Fault::Loss(loss) => self.describe_loss(loss, &names),
             other => names.describe_fault(other),
         });
         let mut lines = self.list("line", faults);
@@ -82,10 +83,21 @@ impl Style<'_> {
             let all = count(findings.faults.len() as u64 + findings.omitted);
             lines.push(format!("these are the first of {all} losses"));
         }
-        lines.extend(self.warnings(&findings.remarks, &names));
-        lines.extend(self.proofs(remaining, inline));
-        if !self.is_terminal {
-            lines.extend(findings.terms.iter().filter_map(describe_term));
+        let failed = BTreeSet::from_iter(findings.faults.iter().filter_map(Fault::publisher));
+        // The omitted losses may be those of any publisher.
+        let may_fail = |publisher: &NodeId| findings.omitted > 0 || failed.contains(publisher);
+        let remarks = findings.remarks.iter().filter(|remark| match remark {
+            Remark::Unlisted { publisher, .. } => may_fail(publisher),
+            _ => true,
+        });
+        lines.extend(self.list("warning", remarks.map(|it| warning(it, &names))));
+        let (own, others): (Vec<Proof>, Vec<Proof>) =
+            remaining.iter().partition(|it| may_fail(&it.publisher));
+        lines.extend(self.proofs(&own, &names));
+        let others = BTreeSet::from_iter(others.iter().map(|it| it.publisher));
+        if !others.is_empty() {
+            let others = counted(others.len() as u64, "other publisher");
+            lines.push(format!("nothing fails for {others}"));
         }
         lines
     }
@@ -108,10 +120,6 @@ impl Style<'_> {
             }
             other => other.to_string(),
         }
-    }
-
-    fn warnings(&self, remarks: &[Remark], names: &Names) -> Vec<String> {
-        self.list("warning", remarks.iter().map(|it| warning(it, names)))
     }
 
     fn proofs(&self, all: &[Proof], names: &Names) -> Vec<String> {

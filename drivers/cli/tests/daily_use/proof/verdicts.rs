@@ -1,7 +1,7 @@
 //! What an auditor sees after redeploys and new keys, and with several files.
 
 use super::hiding::{entries, forge};
-use super::{READ, REPLAY, Realm};
+use super::{READ, REPLAY, Realm, UP};
 use crate::common::raw_publisher::wall;
 use crate::daily_use::site::{Process, Site, is_available};
 
@@ -73,8 +73,7 @@ fn a_new_outbox_has_its_own_message_and_both_of_its_flags_pass() {
     let short = realm.verify(&format!("short february --complete --new-outbox {app}"));
     short
         .exits(1)
-        .logged("lists numbers 2 to 2")
-        .logged(&format!("app ({app}): term of"));
+        .logged(&format!("a tally of app ({app}) lists numbers 2 to 2"));
     realm
         .site
         .write("edited", february.replace("opened", "closed"));
@@ -224,4 +223,42 @@ fn a_terminal_gets_a_summary_and_a_pipe_every_range() {
             "{shown}"
         );
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_fleets_failure_names_the_sensor_with_a_refused_fact_and_a_step_that_works() {
+    let site = Site::new();
+    let up = format!("{UP} --may-publish demo/acme/*=own");
+    let up = site.start(&up).awaits("invite team");
+    site.start("invite team auditor").exits(0);
+    let names = ["pump", "s1", "s2", "s3", "s4", "s5"];
+    site.write("names", names.join("\n"));
+    site.start("invite team --names names --tally 15m").exits(0);
+    let publish = |name: &str, topic: &str| {
+        let flags = format!("--config {name}/node.toml --wait 1s -m reading");
+        site.start(&format!("pub demo/acme/{topic} {flags}"))
+            .exits(0);
+    };
+    publish("pump", "pump");
+    publish("pump", "pmup");
+    let demand = format!("--complete={}", now());
+    names.iter().for_each(|name| publish(name, name));
+    let realm = Realm { site, up };
+    realm.export("fleet", "", 0);
+    let pump = format!("unproven: pump ({}): ", realm.id("pump"));
+
+    let log = realm.verify(&format!("fleet {demand}")).exits(1).err();
+    let first = log.lines().next().unwrap();
+    assert!(first.contains(&pump), "{log}");
+    assert!(first.contains("facts still waited in its outbox"), "{log}");
+    assert!(
+        log.contains("nothing fails for 5 other") && log.lines().count() <= 5,
+        "{log}"
+    );
+    let step = first.rsplit(' ').next().unwrap();
+    realm.verify(&format!("fleet {step}")).exits(0);
+    let replay = format!("{}{demand} {REPLAY}", READ.trim_end_matches("--complete"));
+    let replay = realm.site.start(&replay).exits(1);
+    replay.logged(&pump).logged("tidings outbox status");
 }

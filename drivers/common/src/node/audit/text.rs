@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use tidings::record::{Record, Term};
-use tidings::{NodeId, Notice, WallMs};
+use tidings::{NodeId, WallMs};
 use tidings_json::internal::{Fault, Remark};
 
 use crate::formats::names::shown;
@@ -30,11 +30,7 @@ impl Names {
     pub fn describe_fault(&self, fault: &Fault) -> String {
         match fault {
             Fault::Loss(notice) => {
-                let name = match notice {
-                    Notice::Skipped { of, .. } => self.0.get(&of.publisher),
-                    Notice::Unproven { publisher, .. } => self.0.get(publisher),
-                    _ => None,
-                };
+                let name = fault.publisher().and_then(|it| self.0.get(&it));
                 name.map_or_else(|| notice.to_string(), |name| format!("{name}: {notice}"))
             }
             Fault::NewOutbox { proof, at } => format!(
@@ -49,6 +45,12 @@ impl Names {
                 utc(proof.until),
                 proof.publisher,
                 utc(*at)
+            ),
+            Fault::HeldBack { proof, at } => format!(
+                "unproven: {}: its tally of {} proves nothing after {until}, because facts still waited in its outbox (ends_early). tidings outbox status on its host says why. export again once they are sent, or check only the earlier time with --complete={until}",
+                self.of(proof.publisher),
+                utc(*at),
+                until = utc(proof.until)
             ),
             Fault::NoSuccessor(proof) => format!(
                 "unproven: {}: it has left, and no other proof reaches the demanded time, so a new key may be hidden (ends_early). if it has no successor, pass --require {}",
