@@ -65,6 +65,7 @@ const SUMMARIES: [Summary; 4] = [
             ("names", "Invite one member for each line of this file"),
             ("host", "The name at which the member reaches this host"),
             ("for", "End the invitation after this time, at most 30d"),
+            ("outbox", "Let the member store its facts while offline"),
             ("json", "Print the invitation as JSON, and write no folder"),
             ("list", "Show each member's name, id, state and end"),
             ("renew", "Restore a lapsed membership"),

@@ -31,6 +31,7 @@ use tidings_common::files::NodeConfig;
 use tokio::time::{Instant, sleep};
 
 use self::addresses::Addresses;
+use self::home::OutboxArgs;
 use self::many::Invitations;
 use self::member::Member;
 use self::names::parse_name;
@@ -77,6 +78,8 @@ pub(crate) struct InviteArgs {
     /// default, and at most 24h
     #[arg(long = "for", value_name = "TIME", value_parser = parse_life)]
     life: Option<Duration>,
+    #[command(flatten)]
+    outbox: OutboxArgs,
     /// Print the invitation or the list as JSON, and write no folder; the name is then optional
     #[arg(long)]
     json: bool,
@@ -142,6 +145,7 @@ pub(crate) async fn run(args: InviteArgs) -> Result<Exit, Failure> {
             realm: &realm,
             stations: &addresses.stations,
             life: args.life,
+            outbox: args.outbox,
         };
         return invitations.run(file).await;
     }
@@ -182,7 +186,10 @@ pub(crate) async fn run(args: InviteArgs) -> Result<Exit, Failure> {
     }
     match args.json {
         true => member.print_invitation(args.id, addresses, args.life).await,
-        false => member.invite(args.id, &addresses.stations, args.life).await,
+        false => {
+            let invited = member.invite(args.id, &addresses.stations, args.life, args.outbox);
+            invited.await
+        }
     }
 }
 

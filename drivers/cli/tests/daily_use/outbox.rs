@@ -402,3 +402,39 @@ fn a_tokio_node_stores_without_a_link_and_drains_with_one() {
     });
     assert_eq!(realm.history(), numbers(0, 3001));
 }
+
+#[test]
+fn invite_writes_an_outbox_and_its_tallies_into_the_folder() {
+    let realm = Realm::start_with(Site::new(), "", "");
+    let site = &realm.site;
+    site.write("names", "c\nd\n");
+    for (words, name, settings) in [
+        ("a --outbox", "a", "outbox = \"outbox\"\n"),
+        (
+            "b --tally 15m",
+            "b",
+            "outbox = \"outbox\"\ntally = \"15m\"\n",
+        ),
+        (
+            "--names names --outbox --tally 721m",
+            "d",
+            "tally = \"12h 1m\"\n",
+        ),
+        ("e --tally 30d", "e", "tally = \"30days\"\n"),
+    ] {
+        site.start(&format!("invite team {words}")).exits(0);
+        let config = format!("{name}/node.toml");
+        assert!(site.read(&config).ends_with(settings), "{words}");
+        let publisher = site.start(&format!("pub demo/acme/x -m 1 --config {config}"));
+        publisher.exits(0).logged("stored 1;");
+    }
+    for (words, why) in [
+        ("f --tally 31d", "from 1s to 30d"),
+        ("f --outbox --json", "--json"),
+        ("a --tally 1m --renew", "--renew"),
+    ] {
+        let refused = site.start(&format!("invite team {words}"));
+        refused.exits(2).logged(why);
+    }
+    assert!(!site.folder.join("f").exists());
+}

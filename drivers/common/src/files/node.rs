@@ -27,7 +27,11 @@ use crate::formats::{FileError, parse, realm, signedfile};
 const OUTBOX_BYTES: u64 = 1 << 30;
 const MIN_OUTBOX_BYTES: u64 = 1 << 20;
 
-fn check_tally(every: Duration) -> Result<(), &'static str> {
+/// Checks the interval of an outbox's tallies.
+///
+/// # Errors
+/// It is out of range.
+pub fn check_tally(every: Duration) -> Result<(), &'static str> {
     let is_valid = (1..=30 * 86_400).contains(&every.as_secs());
     is_valid.then_some(()).ok_or("write a time from 1s to 30d")
 }

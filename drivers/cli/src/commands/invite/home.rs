@@ -8,18 +8,56 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use clap::Args;
 use tempfile::TempDir;
 use tidings::NodeId;
+use tidings_common::internal::check_tally;
 use unicode_normalization::UnicodeNormalization;
 
 use crate::commands::up::folder::{Folder, Realm, unwritable, write};
 use crate::files::keyfile;
 use crate::terminal::exit::Failure;
+use crate::values::parse;
 
 pub(super) const KEY: &str = "node.key";
 pub(super) const GRANT: &str = "node.grant";
 pub(super) const CONFIG: &str = "node.toml";
+
+/// The flags that write no member's configuration.
+const WITHOUT_HOME: [&str; 12] = [
+    "station",
+    "untrusted",
+    "json",
+    "inviter",
+    "read",
+    "since",
+    "list",
+    "former",
+    "renew",
+    "all",
+    "revoke",
+    "stolen",
+];
+
+/// The flags that give a member an outbox.
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct OutboxArgs {
+    /// Let the member store its facts in NAME/outbox until a station has them
+    #[arg(long, conflicts_with_all = WITHOUT_HOME)]
+    outbox: bool,
+    /// Give the member an outbox that signs a list of its facts this often, so that readers can
+    /// prove that they have all
+    #[arg(long, value_name = "TIME", value_parser = parse_tally, conflicts_with_all = WITHOUT_HOME)]
+    tally: Option<Duration>,
+}
+
+fn parse_tally(text: &str) -> Result<Duration, String> {
+    let every = parse::duration(text)?;
+    check_tally(every)?;
+    Ok(every)
+}
 
 /// Fails with the reason if something has the name of the member's folder.
 pub(super) fn check_free(name: &str) -> Result<(), String> {
@@ -49,11 +87,18 @@ pub(super) fn fill(
     home: &Path,
     realm: &Realm,
     stations: &[String],
+    outbox: OutboxArgs,
     grants: &str,
 ) -> Result<(), Failure> {
     write(&home.join(GRANT), grants)?;
     let table = realm.node_table(stations);
-    let text = format!("{table}key = \"{KEY}\"\ngrant = \"{GRANT}\"\n");
+    let mut text = format!("{table}key = \"{KEY}\"\ngrant = \"{GRANT}\"\n");
+    if outbox.outbox || outbox.tally.is_some() {
+        text += "outbox = \"outbox\"\n";
+    }
+    if let Some(every) = outbox.tally {
+        text += &format!("tally = \"{}\"\n", humantime::format_duration(every));
+    }
     write(&home.join(CONFIG), &text)
 }
 

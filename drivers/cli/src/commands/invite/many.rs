@@ -40,6 +40,7 @@ pub(super) struct Invitations<'a> {
     pub(super) realm: &'a Realm,
     pub(super) stations: &'a [String],
     pub(super) life: Option<Duration>,
+    pub(super) outbox: home::OutboxArgs,
 }
 
 /// How far the invitation of a line has come.
@@ -229,7 +230,7 @@ impl Invitations<'_> {
     ) -> Result<(NodeId, Vec<u8>), Failure> {
         let fill = |home: &Path, node| {
             let GrantFile { text, grant } = grants.sign(None, node)?;
-            home::fill(home, self.realm, self.stations, &text).map(|()| (node, grant))
+            home::fill(home, self.realm, self.stations, self.outbox, &text).map(|()| (node, grant))
         };
         // The earlier run may be long past, and may have had other flags.
         if let State::Written(node) = state {

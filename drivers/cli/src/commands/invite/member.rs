@@ -17,7 +17,7 @@ use tidings_common::files::key_text;
 
 use super::addresses::Addresses;
 use super::admission::{self, LOCK_TIMEOUT};
-use super::home::{self, CONFIG, GRANT, KEY};
+use super::home::{self, CONFIG, GRANT, KEY, OutboxArgs};
 use super::{grant_file, theft};
 use crate::commands::membership::{self, DeliveryArgs, Issued, TermNotes, Terms, now};
 use crate::commands::up::folder::{Folder, Realm, read_id, unwritable, write};
@@ -159,11 +159,12 @@ impl Member {
         id: Option<NodeId>,
         stations: &[String],
         life: Option<Duration>,
+        outbox: OutboxArgs,
     ) -> Result<Exit, Failure> {
         let (name, draft) = (&self.name, self.draft_folder()?);
         let node = home::node(draft.path(), id)?;
         let grants = grant_file::text(&self.realm, None, node, life)?;
-        home::fill(draft.path(), &self.realm, stations, &grants)?;
+        home::fill(draft.path(), &self.realm, stations, outbox, &grants)?;
         let exit = self.admit_with_folder(draft, node, life).await?;
         let next = match id {
             Some(_) => format!("its owner adds the key as {KEY} and {KEY}.epoch"),
