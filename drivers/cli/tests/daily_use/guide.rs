@@ -339,3 +339,48 @@ fn a_total_is_exact_after_kills_of_the_service_and_restarts_of_up() {
     wait_until(|| ask() >= total);
     assert_eq!(ask(), total);
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_total_is_exact_after_two_services_have_overlapped_under_load() {
+    const ORDERS: i64 = 4000;
+    const LAST: i64 = 1_000_000_000;
+    let (team, _up) = Team::new();
+    let start = || team.run("totals", "alice/node.toml");
+    let stored = || {
+        let db = rusqlite::Connection::open(team.0.folder.join("totals.db")).unwrap();
+        let cents = db.query_row("SELECT cents FROM totals", [], |row| row.get::<_, i64>(0));
+        cents.unwrap()
+    };
+    // A supervisor restarts whichever service fails.
+    let mut failures = 0;
+    let mut supervise = |service: &mut Process| {
+        if service.running.0.try_wait().unwrap().is_some() {
+            let failed = std::mem::replace(service, start());
+            failed.exits(1).logged("another process has saved orders");
+            failures += 1;
+        }
+    };
+    let orders = (1..=ORDERS).chain([LAST]);
+    let orders = String::from_iter(orders.map(|cents| format!("{{\"cents\":{cents}}}\n")));
+    team.0.write("orders", orders);
+    let mut old = start().awaits("serving as");
+    let line = "pub demo/acme/orders orders --json --rate 400 --config bob/node.toml";
+    let stream = team.0.start(line);
+    wait_until(|| stored() > 0);
+
+    let mut new = start().awaits("serving as");
+    for _ in 0..100 {
+        supervise(&mut old);
+        supervise(&mut new);
+        sleep(Duration::from_millis(50));
+    }
+    drop(old);
+    stream.exits(0);
+    wait_until(|| {
+        supervise(&mut new);
+        stored() >= LAST
+    });
+    assert_eq!(stored(), ORDERS * (ORDERS + 1) / 2 + LAST);
+    assert!(failures > 0);
+}
