@@ -28,6 +28,7 @@ mod policies;
 mod rejection;
 mod tenures;
 
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -78,6 +79,8 @@ pub(super) struct NewLookup {
     pub(super) question: SourceQuestion,
     /// Whether the publisher's term answers the question, if it has one.
     pub(super) wants_term: bool,
+    /// The name that this term must have. Only records can answer such a lookup.
+    pub(super) name: Option<String>,
     pub(super) deadline: Instant,
 }
 
@@ -384,6 +387,7 @@ impl Admission {
                 ask: AskId::about(Asked::Source, lookup.id.slot, lookup.id.turn),
                 question: policy.question(publisher),
                 wants_term: policy.wants_terms(),
+                name: policy.name(),
                 deadline: lookup.deadline,
             });
         }

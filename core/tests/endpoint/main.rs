@@ -15,6 +15,7 @@ mod idle;
 mod metered;
 mod mobile;
 mod moving_views;
+mod names;
 mod old_keys;
 mod own_loop;
 mod positions;

@@ -454,6 +454,15 @@ fn own_is_valid_only_in_a_permission_with_a_wildcard() {
     for (rules, setting) in [
         (rules().admit(realm(), Admission::Own), "admit"),
         (rules().presence(realm(), Admission::Own), "presence"),
+        (rules().admit(realm(), Admission::Name("a".into())), "admit"),
+        (
+            rules().may_publish(realm(), "a/*", Admission::Name("a/b".into())),
+            "may_publish",
+        ),
+        (
+            AccessRules::default().may_publish(realm(), "a/*", Admission::Name("a".into())),
+            "trust",
+        ),
         (
             rules().may_publish(realm(), "a/**", Admission::Own),
             "may_publish",

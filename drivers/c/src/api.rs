@@ -348,7 +348,8 @@ pub unsafe extern "C" fn tidings_subscribe_open(
 /// Subscribes as `tidings sub` does: it opens sealed facts, leaves a backlog at the stations, and
 /// keeps a position.
 ///
-/// `from` is `invited`, `members`, `org:NAME`, `open`, or node ids in hex with commas between them.
+/// `from` is `invited`, `members`, `name:NAME`, `org:NAME`, `open`, or node ids in hex with commas
+/// between them.
 /// `since_ms` is a Unix time or a `TIDINGS_SINCE_` constant. The notice `caught_up` ends the
 /// history. `position` is empty in a first run. Later it is a result of `tidings_position`, and
 /// wins over `since_ms`.

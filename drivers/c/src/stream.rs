@@ -57,7 +57,9 @@ fn sources(text: &str) -> Result<Sources> {
     };
     let sources = parse::named_sources(text).or_else(|| ids().map(Sources::Nodes));
     sources.ok_or_else(|| {
-        Failure::refused("from must be open, invited, members, org:NAME, or node ids with commas")
+        Failure::refused(
+            "from must be open, invited, members, name:NAME, org:NAME, or node ids with commas",
+        )
     })
 }
 

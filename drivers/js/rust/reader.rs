@@ -234,7 +234,7 @@ fn refuses_membership(item: &Item) -> bool {
 pub(crate) fn sources(value: &JsValue) -> Result<Sources, Failure> {
     let invalid = || {
         Failure::invalid(
-            r#"sources must be "open", "invited", "members", "org:NAME" or an array of node ids"#,
+            r#"sources must be "open", "invited", "members", "name:NAME", "org:NAME" or an array of node ids"#,
         )
     };
     if let Some(ids) = value.dyn_ref::<Array>() {

@@ -13,9 +13,10 @@ import type { Abortable } from "./types.js";
 
 /**
  * Anybody whom the station admits, the realm's members at the date of each fact, its present
- * members, an organisation, or these node ids.
+ * members, the member with a name, an organisation, or these node ids.
  */
-export type Sources = "open" | "invited" | "members" | `org:${string}` | readonly string[];
+export type Sources =
+  "open" | "invited" | "members" | `name:${string}` | `org:${string}` | readonly string[];
 
 export interface ReadOptions {
   /** Whose publications to accept. */

@@ -34,7 +34,7 @@ pub(crate) fn seconds(name: &str, value: &Bound<'_, PyAny>) -> PyResult<f64> {
 pub(crate) fn sources(value: &Bound<'_, PyAny>) -> PyResult<Sources> {
     let invalid = || {
         refusal(format!(
-            "sources is {value:?}; pass 'open', 'invited', 'members', 'org:NAME' or a list of node ids"
+            "sources is {value:?}; pass 'open', 'invited', 'members', 'name:NAME', 'org:NAME' or a list of node ids"
         ))
     };
     let Ok(text) = value.cast::<PyString>() else {

@@ -115,6 +115,7 @@ fn accepted(sources: &Bound<'_, PyAny>, has_trust: bool) -> PyResult<Sources> {
     let text = match arguments::sources(sources)? {
         Sources::Invited if !has_trust => "'invited' needs the realm's key; pass trust or config",
         known @ (Sources::Invited | Sources::Nodes(_) | Sources::Open) => return Ok(known),
+        Sources::Name(_) => "verify takes no name; pass 'invited', or the ids that have had it",
         _ => {
             "a file does not say who is a member now; pass 'invited', 'open' or a list of node ids"
         }

@@ -140,10 +140,9 @@ def test_a_device_with_an_outbox_gets_an_offline_view_at_once(key):
 
 def test_the_recipe_for_settings_runs_as_it_is_printed(spawn, command, script, free_address):
     page = (ROOT / "docs/sensors.md").read_text().partition("## Settings and commands")[2]
-    steps = re.search(r"^    tidings keygen.*?\n\n", page, re.DOTALL | re.MULTILINE)[0]
-    keygen, up, *others = steps.replace("\\\n", "").replace("tidings ", f"{COMMAND} ").split("\n")
+    steps = re.search(r"^    tidings up.*?\n\n", page, re.DOTALL | re.MULTILINE)[0]
+    up, *others = steps.replace("\\\n", "").replace("tidings ", f"{COMMAND} ").split("\n")
     listen = f"--listen {free_address()}"
-    spawn("sh", "-ec", keygen).finish()
     service = spawn("sh", "-ec", f"exec {up} {listen}")
     service.expect("invite plant")
     assert "warning" not in service.output

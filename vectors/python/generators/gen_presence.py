@@ -1,4 +1,4 @@
-"""Adds the entries for presence (WIRE.md section 19) and for `own` (12.3) to three families."""
+"""Adds the entries for presence (WIRE.md section 19) and for names (12.3) to three families."""
 
 from collections.abc import Callable
 
@@ -83,6 +83,22 @@ def owners(cases: Cases) -> None:
         refusal = None if is_allowed else "not_permitted"
         for verb, ask in (("publish", publish), ("subscribe", subscribe)):
             cases.add(f"{verb}_own_{name}", refusal, ask(topic), rules, *records, capabilities=BITS)
+    rules_by_name = [rule(it, "name:pump", "a/*") for it in ("may_publish", "may_subscribe")]
+    for name, is_allowed, topic, records in (
+        ("of_the_member", True, "a/x", alice),
+        ("outside_the_filter", False, "b/x", alice),
+        ("of_another_member", False, "a/x", [record("member"), term(name="valve"), bob, namesake]),
+        ("in_another_case", False, "a/x", [record("member"), term(name="Pump")]),
+        ("without_a_term", False, "a/x", [record("member")]),
+        ("from_another_key", False, "a/x", [record("member"), term([], BOB, name="pump")]),
+        ("after_a_revocation", False, "a/x", [tombstone("member"), named]),
+        ("that_is_shared", False, "a/x", [*alice, bob, namesake]),
+        ("of_a_former_member", True, "a/x", [*alice, former_bob, namesake]),
+    ):
+        refusal = None if is_allowed else "not_permitted"
+        for verb, ask in (("publish", publish), ("subscribe", subscribe)):
+            given = ask(topic), lines(*rules_by_name), *records
+            cases.add(f"{verb}_by_name_{name}", refusal, *given, capabilities=BITS)
     for name, refusal, asked in (
         ("below_the_name", None, subscribe("a/pump/*")),
         ("for_the_name", "not_permitted", subscribe("a/*/x")),
@@ -93,11 +109,14 @@ def owners(cases: Cases) -> None:
 
 def watchers(cases: Cases) -> None:
     member, for_members = [record("member")], rule("presence", "members")
+    for_pump = rule("presence", "name:pump")
     as_operator = ["admit//none/", rule("trust", key_id(ALICE.key).hex())]
     for name, refusal, rules, records in (
         ("for_members", None, lines(MEMBERS, for_members), member),
         ("for_this_member", None, lines(MEMBERS, rule("presence", TO_ALICE)), member),
         ("for_another_member", "not_permitted", lines(MEMBERS, rule("presence", TO_BOB)), member),
+        ("for_this_name", None, lines(MEMBERS, for_pump), [*member, term(name="pump")]),
+        ("for_another_name", "not_permitted", lines(MEMBERS, for_pump), [*member, term(name="x")]),
         ("without_a_rule", "not_permitted", lines(MEMBERS), member),
         ("for_the_realm_key", None, as_operator, []),
         ("for_a_stranger", "not_allowed", lines(rule("presence", "open")), []),
@@ -111,12 +130,15 @@ def passes() -> Family:
     f = gen_passes.family()
     for_bob, named = rule("presence", TO_BOB), "io.example/_presence"
     own = rule("may_subscribe", "own", "a/*")
+    for_site, for_desk = (rule("may_subscribe", f"name:{it}", "a/*") for it in ("site", "desk"))
     for name, refusal, asked, allowing, read in (
         ("presence_named", None, ASK, for_bob, named),
         ("presence_under_a_wildcard", "not_permitted", ASK, for_bob, "io.example/**"),
         ("presence_of_another_realm", "not_permitted", ASK, for_bob, "other/_presence"),
         ("presence_beyond_the_inviter", "not_permitted", ASK, rule("presence", TO_ALICE), named),
         ("own_topic_of_the_inviter", "not_permitted", subscribe("a/site"), own, "a/site"),
+        ("name_of_the_inviter", None, subscribe("a/b"), for_site, "a/b"),
+        ("name_of_another_member", "not_permitted", subscribe("a/b"), for_desk, "a/b"),
     ):
         more = {"kind": "request", "capabilities": BITS, "pass": signed(read=[read]).hex()}
         records = gen_passes.MEMBER, inviter(name="site")

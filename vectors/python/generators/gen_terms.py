@@ -242,14 +242,28 @@ def online(f: Family) -> None:
         ("term_of_another_signer", [foreign], day(14), "not_found"),
         ("term_of_another_node", [issued(15, 10, 15, node=BOB.id)], day(14), "not_found"),
     ):
-        inputs = {
-            "kind": "online",
-            "now": NOW,
-            "realm_key": key_id(REALM_KEY.key).hex(),
-            "records": [one.hex() for one in records],
-            "hex": enc(publication(published_at=date, epoch=date * 1000)).hex(),
-        }
-        verdict(f, f"online_{case}", inputs, result)
+        verdict(f, f"online_{case}", reading(records, date), result)
+    for case, name, records, date, result in (
+        ("of_the_member", "alice", [MEMBER, invited], NOW, "alice"),
+        ("of_another_member", "bob", [MEMBER, invited], NOW, "not_listed"),
+        ("in_another_case", "Alice", [MEMBER, invited], NOW, "not_listed"),
+        ("within_an_ended_term", "alice", [REVOKED, revocation(15)], day(14), "alice"),
+        ("after_the_term", "alice", [REVOKED, revocation(15)], day(16), OUTSIDE),
+        ("after_a_theft", "alice", [ROBBED, revocation(15)], day(12), STOLEN),
+        ("without_a_term", "alice", [invited], NOW, "not_found"),
+        ("in_an_expired_term", "alice", [expired, invited], NOW, "expired"),
+    ):
+        verdict(f, f"online_name_{case}", reading(records, date) | {"source_name": name}, result)
+
+
+def reading(records: list[bytes], date: int) -> Json:
+    return {
+        "kind": "online",
+        "now": NOW,
+        "realm_key": key_id(REALM_KEY.key).hex(),
+        "records": [one.hex() for one in records],
+        "hex": enc(publication(published_at=date, epoch=date * 1000)).hex(),
+    }
 
 
 def reflections(f: Family) -> None:

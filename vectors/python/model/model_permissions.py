@@ -72,6 +72,8 @@ class Realm:
             directory = self.live(realm_key, "directory", org=org)
             org_key = directory["org_key"].hex() if directory else ""
             return self.live(org_key, "delegation", org=org, node=node) is not None
+        if who.startswith("name:"):
+            return self.named(who.removeprefix("name:")) == {node}
         return who in ("open", f"node:{node.hex()}")
 
     def admits(self, node: bytes) -> bool:
@@ -80,7 +82,9 @@ class Realm:
 
     def owners(self, pattern: str, topic: str) -> set[bytes]:
         """The members whose name stands in the topic at the pattern's first `*`."""
-        name = topic.split("/")[pattern.split("/").index("*")]
+        return self.named(topic.split("/")[pattern.split("/").index("*")])
+
+    def named(self, name: str) -> set[bytes]:
         realm_key = self.rules("trust")[0][0]
         nodes = {model_records.read(data)[0].get("node") for data in self.records}
         members = [node for node in nodes if node and self.is_among("members", node)]

@@ -153,8 +153,10 @@ def online(entry: Json) -> Json:
     if fault(held.get("term"), entry["now"]):
         if refusal:
             raise Refused(refusal)
+        require("source_name" not in entry, str(fault(held.get("term"), entry["now"])))
         return {"name": None}
     term = Term.of(held["term"])
+    require(entry.get("source_name", term.name) == term.name, "not_listed")
     if member and (member["version"] >= term.version or not refusal):
         term = reflect(term, member, True)
     else:

@@ -37,6 +37,9 @@ pub enum Refusal {
     /// The group's prefix is not a topic of at least two segments, or the request lies outside the
     /// group's realm or prefix.
     BadGroup,
+    /// No member can have the name in `Sources::Name` (WIRE.md section 12.4), or the client lacks
+    /// the realm's key, which signs the names.
+    BadName,
     /// The organisation's name is not a single topic segment (WIRE.md section 7).
     BadOrg,
     /// The payload cannot be represented on the wire.
@@ -167,6 +170,9 @@ impl fmt::Display for Refusal {
             Self::GroupRestricted { segments, .. } => write!(
                 f,
                 "the distributor restricts the topic's first {segments} segments: publish through a group at or below that prefix, with the realm's grant"
+            ),
+            Self::BadName => f.write_str(
+                "cannot accept a publisher by name: write the name of its invitation, and trust the realm's key",
             ),
             Self::BadOrg => {
                 f.write_str("the name of an organisation must be one segment of a topic")

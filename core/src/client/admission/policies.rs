@@ -10,6 +10,7 @@
 //! refuses, and one `LastRefused` for each refused last value. After `MAX_NAMED` of a kind, further
 //! refusals are only counted.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use sha2::{Digest, Sha256};
@@ -66,7 +67,15 @@ impl Policy {
     }
 
     pub(super) fn wants_terms(&self) -> bool {
-        matches!(self.sources, Sources::Invited)
+        matches!(self.sources, Sources::Invited | Sources::Name(_))
+    }
+
+    /// The name that a publisher's term must have.
+    pub(super) fn name(&self) -> Option<String> {
+        match &self.sources {
+            Sources::Name(name) => Some(name.clone()),
+            _ => None,
+        }
     }
 
     /// Whether a refusal of this publisher would cause a notice.
@@ -118,10 +127,11 @@ impl Policies {
                 sort::unstable_by_key(nodes, |node| *node);
                 None
             }
-            // No organisation has either of these names.
-            Sources::Invited => source_id(&realm, "/"),
-            Sources::Members => source_id(&realm, ""),
-            Sources::Org(name) => source_id(&realm, name),
+            // The name of an organisation is not empty, and has no slash.
+            Sources::Invited => source_id(&realm, "/", ""),
+            Sources::Name(name) => source_id(&realm, "/", name),
+            Sources::Members => source_id(&realm, "", ""),
+            Sources::Org(name) => source_id(&realm, "", name),
         };
         if source.is_some() {
             let new = || RateLimit::new(alloc::vec![None; self.max_links]);
@@ -224,9 +234,9 @@ impl Policies {
     }
 }
 
-fn source_id(realm: &RealmId, name: &str) -> Option<SourceId> {
-    let hash = Sha256::new_with_prefix(realm.as_bytes()).chain_update(name);
-    let hash: [u8; 32] = hash.finalize().into();
+fn source_id(realm: &RealmId, kind: &str, name: &str) -> Option<SourceId> {
+    let hash = Sha256::new_with_prefix(realm.as_bytes()).chain_update(kind);
+    let hash: [u8; 32] = hash.chain_update(name).finalize().into();
     let words = hash.as_chunks().0.first_chunk();
     words.map(|half| half.map(u64::from_le_bytes))
 }

@@ -113,6 +113,7 @@ impl Chain<'_> {
             }
             Query::Distributors(realm, org) => self.distributors(*realm, org),
             Query::Term(realm, node) => self.term(*realm, *node),
+            Query::Named(realm, node, name) => self.named(*realm, *node, name),
             Query::Key(key) => match self.evidence(*key)? {
                 found if found.incomplete && found.records.is_empty() => {
                     Err(RecordError::Unanswered.into())
@@ -142,6 +143,16 @@ impl Chain<'_> {
             Err(failure) => valid(member).or(Err(failure)),
         }
         .map_err(Halt::Failed)
+    }
+
+    /// A membership has no name, so it cannot stand in for a term that is missing or unanswered.
+    fn named(&self, realm: RealmId, node: NodeId, name: &str) -> Result<Vec<Record>, Halt> {
+        let found = self.term(realm, node)?;
+        let terms = self.endorsed(realm, &Subject::Term(node))?;
+        match terms.first().and_then(|it| it.term()?.name.as_deref()) == Some(name) {
+            true => Ok(found),
+            false => Err(RecordError::Denied(SourceRefusal::NotListed).into()),
+        }
     }
 
     /// Checks each advertiser's current delegation, because the carried one may be withdrawn.

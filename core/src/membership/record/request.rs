@@ -31,6 +31,8 @@ pub enum Query {
     ///
     /// Stations give terms only to the nodes that they admit to the realm.
     Term(RealmId, NodeId),
+    /// Like [`Term`](Self::Term), but the node must have a valid term with this name.
+    Named(RealmId, NodeId, String),
 }
 
 /// The handle of a request to find or store records.

@@ -196,7 +196,7 @@ impl Station {
             if is_renamed {
                 self.presence.handle_renamed(now.mono, (realm, node));
             }
-            doubtful.extend(self.records.owners_affected_by(now, realm, node));
+            doubtful.extend(self.records.doubt_namesakes(now, realm, node));
         }
         for node in doubtful {
             self.review(now, self.subscriptions.of_node(node).collect());

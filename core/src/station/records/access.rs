@@ -203,9 +203,12 @@ impl Access {
         }
     }
 
-    pub(super) fn has_own_subscribers(&self, realm: &RealmId) -> bool {
-        let permissions = self.index.subscribers.get(realm);
-        permissions.is_some_and(|permissions| permissions.of_any.has_own)
+    /// Whether the right to subscribe or to watch presence can depend on a member's name.
+    pub(super) fn has_readers_by_name(&self, realm: &RealmId) -> bool {
+        let all = self.index.subscribers.get(realm).map(|it| &it.of_any);
+        let mut watchers = self.rules.watchers.get(realm).into_iter().flatten();
+        all.is_some_and(|all| all.has_own || !all.names.is_empty())
+            || watchers.any(|who| matches!(who, Admission::Name(_)))
     }
 
     /// Whether a node may read a term. Its signer may, so that an issuer needs no membership.
@@ -267,7 +270,7 @@ struct Judge<'a> {
     members: &'a mut ActiveMembers,
 }
 
-impl Judge<'_> {
+impl<'a> Judge<'a> {
     /// Whether a node has a permission that covers a topic or a filter.
     #[inline]
     fn permits(&mut self, permissions: &Permissions, node: NodeId, wanted: &str, own: Own) -> bool {
@@ -284,6 +287,10 @@ impl Judge<'_> {
             || who.nodes.contains(&node)
             || who.has_members && self.is_endorsed(None, node)
             || who.orgs.iter().any(|org| self.is_endorsed(Some(org), node))
+            || !who.names.is_empty()
+                && self.name_of(node).is_some_and(|name| {
+                    who.names.contains(name) && self.only_member(name) == Some(node)
+                })
     }
 
     #[inline]
@@ -293,6 +300,7 @@ impl Judge<'_> {
             Admission::Nodes(nodes) => nodes.contains(&node),
             Admission::Members => self.is_endorsed(None, node),
             Admission::Org(org) => self.is_endorsed(Some(org), node),
+            Admission::Name(name) => self.only_member(name) == Some(node),
             Admission::Own => false,
         }
     }
@@ -301,6 +309,17 @@ impl Judge<'_> {
     fn owner(&mut self, filter: &str, topic: &str) -> Option<NodeId> {
         let mut segments = filter.split('/').zip(topic.split('/'));
         let (_, name) = segments.find(|(pattern, _)| *pattern == "*")?;
+        self.only_member(name)
+    }
+
+    fn name_of(&self, node: NodeId) -> Option<&'a str> {
+        let realm_key = *self.rules.realm_keys.get(&self.realm)?;
+        let slot = self.slot(Subject::Term(node), realm_key);
+        self.evidence.table?.get(&slot)?.term()?.name.as_deref()
+    }
+
+    /// The member with this name, unless another member has it too.
+    fn only_member(&mut self, name: &str) -> Option<NodeId> {
         let (now, table) = (self.evidence.now, self.evidence.table?);
         let realm_key = *self.rules.realm_keys.get(&self.realm)?;
         let mut members = table

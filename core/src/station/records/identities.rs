@@ -99,21 +99,25 @@ impl Records {
         self.term_of(realm, node)?.name.as_deref()
     }
 
-    /// The nodes that may lose a subscription under `own` when the records of `node` change: that
-    /// node, and the members that share its name.
-    pub(in crate::station) fn owners_affected_by(
-        &self,
+    /// The nodes that may lose a right to read under their name when the records of `node` change:
+    /// that node, and the members that share its name. The checks of their passes become due.
+    pub(in crate::station) fn doubt_namesakes(
+        &mut self,
         now: Now,
         realm: RealmId,
         node: NodeId,
     ) -> Vec<NodeId> {
         let realm_key = self.access.realm_key(&realm);
-        let Some(realm_key) = realm_key.filter(|_| self.access.has_own_subscribers(&realm)) else {
+        let Some(realm_key) = realm_key.filter(|_| self.access.has_readers_by_name(&realm)) else {
             return Vec::new();
         };
         let name = self.name_of(realm, node).into_iter();
         let terms = name.flat_map(|name| self.table.named(now.wall, realm, realm_key, name));
-        terms.map(|(_, term)| term.node).chain([node]).collect()
+        let nodes = Vec::from_iter(terms.map(|(_, term)| term.node).chain([node]));
+        for node in &nodes {
+            self.holders.recheck(now.mono, *node);
+        }
+        nodes
     }
 
     fn term_of(&self, realm: RealmId, node: NodeId) -> Option<&Term> {

@@ -16,6 +16,7 @@ pub(super) struct Grantees {
     pub(super) is_open: bool,
     pub(super) has_members: bool,
     pub(super) has_own: bool,
+    pub(super) names: LargeSet<String>,
     pub(super) nodes: LargeSet<NodeId>,
     pub(super) orgs: LargeSet<String>,
 }
@@ -26,6 +27,9 @@ impl Grantees {
             Admission::Open => self.is_open = true,
             Admission::Members => self.has_members = true,
             Admission::Own => self.has_own = true,
+            Admission::Name(name) => {
+                self.names.insert(name.clone());
+            }
             Admission::Nodes(nodes) => self.nodes.extend(nodes.iter().copied()),
             Admission::Org(org) => {
                 self.orgs.insert(org.clone());

@@ -34,11 +34,18 @@ pub enum Admission {
     ///
     /// It is valid only in a permission.
     Own,
+    /// Only the member with this name. If two members share it, this allows neither.
+    ///
+    /// It is valid only in a permission, and in a rule for presence.
+    Name(String),
 }
 
 impl Admission {
     fn needs_records(&self) -> bool {
-        matches!(self, Self::Members | Self::Org(_) | Self::Own)
+        matches!(
+            self,
+            Self::Members | Self::Org(_) | Self::Own | Self::Name(_)
+        )
     }
 
     fn is_nobody(&self) -> bool {
@@ -51,6 +58,7 @@ impl Admission {
             Self::Open => vec!["open".into()],
             Self::Members => vec!["members".into()],
             Self::Own => vec!["own".into()],
+            Self::Name(name) => vec![format!("name:{name}")],
             Self::Org(org) => vec![format!("org:{org}")],
             Self::Nodes(nodes) if nodes.is_empty() => vec!["none".into()],
             Self::Nodes(nodes) => nodes.iter().map(|node| format!("node:{node}")).collect(),
@@ -241,6 +249,13 @@ fn check_who(setting: &'static str, who: &Admission, has_key: bool) -> Result<()
             setting,
             "for others than `own`, which needs the filter of a permission",
         ),
+        Admission::Name(_) if setting == "admit" => refuse(
+            setting,
+            "for others than a name, which belongs in a permission",
+        ),
+        Admission::Name(name) if !topic::is_member_name(name) => {
+            refuse(setting, "for a name that a member can have")
+        }
         _ if has_key || !who.needs_records() => Ok(()),
         Admission::Members if setting == "admit" => {
             refuse("trust", "set for each realm that admits members")

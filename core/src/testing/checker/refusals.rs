@@ -202,7 +202,7 @@ pub(super) fn check_source(
     let has_left = match request.sources {
         Sources::Members => world.revoked(publisher).is_some(),
         // membership.md: a fact may be dated within the term, give or take five minutes.
-        Sources::Invited => world
+        Sources::Invited | Sources::Name(_) => world
             .revoked(publisher)
             .is_some_and(|end| end.saturating_add(SKEW_MS) < fact.date),
         // Rule 1 covers a list of publishers, and a test answers the lookups of `Org` itself.

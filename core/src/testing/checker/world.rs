@@ -321,7 +321,8 @@ impl World {
             Sources::Open => true,
             Sources::Nodes(nodes) => nodes.contains(&publisher),
             Sources::Members => invited().is_some() && is_before_end(date),
-            Sources::Invited => {
+            Sources::Name(name) if self.name(publisher) != *name => false,
+            Sources::Invited | Sources::Name(_) => {
                 invited().is_some_and(|start| start <= fact.date) && is_before_end(fact.date)
             }
             // A test answers these lookups itself.

@@ -28,6 +28,11 @@ fn sources_are_required_and_name_somebody() {
     }
     assert_eq!(refusal(Sources::Org("acme".into())), None);
     assert_eq!(refusal(Sources::Members), None);
+    // This client trusts no realm key, and a driver's answer would admit every member.
+    assert_eq!(
+        refusal(Sources::Name("office".into())),
+        Some(Refusal::BadName)
+    );
 }
 
 #[test]

@@ -147,6 +147,11 @@ fn allowed_publishers(args: &SubArgs, sources: &Sources) -> Result<Option<Source
             ))),
         };
     }
+    if let Sources::Name(_) = sources {
+        return Err(Failure::usage(
+            "cannot subscribe: name:NAME needs the realm's key, which signs the names. pass a member's --config, or --trust REALM=KEYID",
+        ));
+    }
     let Some(file) = args.sources.as_ref().or(args.node.file.sources.as_ref()) else {
         return Ok(None);
     };

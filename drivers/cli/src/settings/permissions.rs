@@ -17,9 +17,9 @@ pub(super) type Rule = (Option<String>, Admission);
 
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct PermissionSettings {
-    /// Who may publish on these topics: open, members, none, node:ID, org:NAME, or own for the
-    /// member whose name stands at the first *; repeatable; all other publications of that realm
-    /// are refused
+    /// Who may publish on these topics: open, members, none, node:ID, name:NAME, org:NAME, or own
+    /// for the member whose name stands at the first *; repeatable; all other publications of that
+    /// realm are refused
     #[arg(long, value_name = "FILTER=WHO", value_parser = parse_permission)]
     may_publish: Vec<Permission>,
     /// Who may subscribe inside this filter; repeatable; all other subscriptions of that realm are
@@ -202,6 +202,9 @@ fn parse_who(text: &str) -> Result<Admission, String> {
             false => Err("write org: and one organisation's name".into()),
         };
     }
+    if let Some(name) = text.trim().strip_prefix("name:") {
+        return parse::member_name(name).map(Admission::Name);
+    }
     Ok(match text.trim().to_ascii_lowercase().as_str() {
         "open" => Admission::Open,
         "members" => Admission::Members,
@@ -211,7 +214,7 @@ fn parse_who(text: &str) -> Result<Admission, String> {
             Ok(node) => Admission::Nodes([node].into()),
             Err(_) => {
                 return Err(
-                    "write open, members, none, org:NAME, or node: and 64 hex digits. a permission also takes own".into(),
+                    "write open, members, none, org:NAME, or node: and 64 hex digits. a permission also takes name:NAME and own".into(),
                 );
             }
         },
@@ -224,6 +227,7 @@ pub(super) fn who_text(who: &Admission) -> String {
         Admission::Open => "open".to_owned(),
         Admission::Members => "members".to_owned(),
         Admission::Own => "own".to_owned(),
+        Admission::Name(name) => format!("name:{name}"),
         Admission::Org(org) => format!("org:{org}"),
         Admission::Nodes(nodes) if let Some(node) = nodes.first() => format!("node:{node}"),
         _ => "none".to_owned(),

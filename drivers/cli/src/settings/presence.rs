@@ -12,7 +12,8 @@ const KEY: &str = "presence";
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct PresenceSettings {
     /// Which members may ask who is connected, in a realm or in all other trusted ones: members,
-    /// none, node:ID or org:NAME; repeatable; the realm's own key always may [default: none]
+    /// none, node:ID, name:NAME or org:NAME; repeatable; the realm's own key always may [default:
+    /// none]
     #[arg(long, value_name = "[REALM=]WHO", value_parser = parse_rule)]
     presence: Vec<Rule>,
 }

@@ -29,6 +29,14 @@ pub(crate) fn node(text: &str) -> Result<NodeId, String> {
     node_id(text.trim().strip_prefix("node:").unwrap_or(text))
 }
 
+/// What follows `name:` in a rule or a source.
+pub(crate) fn member_name(text: &str) -> Result<String, String> {
+    match tidings::topic::is_member_name(text) {
+        true => Ok(text.to_owned()),
+        false => Err("write name: and the name of one invited member, such as name:office".into()),
+    }
+}
+
 /// A keepalive interval.
 pub(crate) fn probe(text: &str) -> Result<Duration, String> {
     let every = duration(text)?;

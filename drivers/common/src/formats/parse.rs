@@ -122,13 +122,17 @@ pub fn node_id(text: &str) -> Result<NodeId, String> {
     id.map_err(|_| "a node id is 64 hex digits".to_owned())
 }
 
-/// The sources `open`, `invited`, `members` or `org:NAME`.
+/// The sources `open`, `invited`, `members`, `name:NAME` or `org:NAME`.
 pub fn named_sources(text: &str) -> Option<tidings::Sources> {
     match text {
         "open" => Some(tidings::Sources::Open),
         "invited" => Some(tidings::Sources::Invited),
         "members" => Some(tidings::Sources::Members),
-        _ => Some(tidings::Sources::Org(text.strip_prefix("org:")?.to_owned())),
+        _ => match text.split_once(':')? {
+            ("name", name) => Some(tidings::Sources::Name(name.to_owned())),
+            ("org", name) => Some(tidings::Sources::Org(name.to_owned())),
+            _ => None,
+        },
     }
 }
 

@@ -106,6 +106,7 @@ fn admission(who: &str) -> Result<Admission> {
         ("members", "") => Admission::Members,
         ("own", "") => Admission::Own,
         ("none", "") => Admission::Nodes(BTreeSet::new()),
+        ("name", name) => Admission::Name(name.to_owned()),
         ("org", name) => Admission::Org(name.to_owned()),
         ("node", id) => Admission::Nodes([id.parse()?].into()),
         _ => return unknown("who", who),

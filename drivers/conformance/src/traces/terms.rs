@@ -52,7 +52,11 @@ fn read_online(entry: &Value) -> Result<Value> {
         config.trust(realm, realm_key)
     })?;
     reader.records = records::listed(entry)?;
-    let request = Subscribe::new(realm, topic, Sources::Invited).reading();
+    let sources = match entry.has("source_name") {
+        true => Sources::Name(entry.text("source_name")?.to_owned()),
+        false => Sources::Invited,
+    };
+    let request = Subscribe::new(realm, topic, sources).reading();
     let subscription = reader
         .client
         .subscribe(now, request.history(Start::Oldest))?;

@@ -136,7 +136,8 @@ class Node(BaseNode):
         """Returns a reader of the topics that match `filter`, once a station has accepted it.
 
         `sources` chooses the publishers: "open" for anybody, "invited" for the members at each
-        fact's date, "members" for the present ones, "org:NAME" or a list of node ids.
+        fact's date, "members" for the present ones, "name:NAME" for the member with that name,
+        "org:NAME" or a list of node ids.
 
         In a kept realm, `since` begins at "start", at a datetime, or a timedelta ago. `last` begins
         with the newest fact of each topic. `until_now` ends the reader after the history. So does

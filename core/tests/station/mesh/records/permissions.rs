@@ -218,6 +218,7 @@ fn the_digest_is_that_of_the_specification() {
         .sealed(realm, "a/**")
         .may_subscribe(realm, "a/*", acme())
         .may_publish(realm, "a/b", node)
+        .may_publish(realm, "a/c", Admission::Name("office".into()))
         .trust(realm, KeyId::new([0x22; 32]))
         .admit(realm, Admission::Members)
         .admit(RealmId::new([0x44; 32]), Admission::Nodes([].into()))

@@ -19,7 +19,8 @@ pub(crate) struct SubArgs {
     /// A topic or a quoted filter: * matches one segment, a final ** matches one or more
     pub(crate) filter: String,
     /// The publishers to accept: open, invited (members at the date of each fact, with their
-    /// names), members (those of today), org:NAME, or node:ID (repeatable)
+    /// names), members (those of today), name:NAME (invited under that name), org:NAME, or
+    /// node:ID (repeatable)
     #[arg(long, value_name = "SOURCE", required = true, value_parser = parse_source)]
     pub(crate) from: Vec<Source>,
     /// How one publisher's facts are ordered
@@ -90,6 +91,7 @@ impl From<Order> for tidings::Mode {
 pub(crate) enum Source {
     Invited,
     Members,
+    Name(String),
     Node(NodeId),
     Open,
     Org(String),
@@ -103,11 +105,13 @@ pub(crate) fn parse_source(text: &str) -> Result<Source, String> {
         ("invited", None) => Ok(Source::Invited),
         ("members", None) => Ok(Source::Members),
         ("open", None) => Ok(Source::Open),
+        ("name", Some(name)) => parse::member_name(name).map(Source::Name),
         ("node", Some(id)) => parse::node_id(id).map(Source::Node),
         ("org", Some(name)) if topic::is_topic_segment(name) => Ok(Source::Org(name.to_owned())),
         ("org", _) => Err("an organisation's name is one segment, such as org:acme".to_owned()),
         _ => parse::node_id(text).map(Source::Node).map_err(|_| {
-            "write open, invited, members, org:NAME, or node: and 64 hex digits".to_owned()
+            "write open, invited, members, name:NAME, org:NAME, or node: and 64 hex digits"
+                .to_owned()
         }),
     }
 }
@@ -125,6 +129,7 @@ pub(crate) fn sources(from: &[Source]) -> Result<Sources, Failure> {
         (Some(nodes), _) => Ok(Sources::Nodes(nodes)),
         (None, [Source::Invited]) => Ok(Sources::Invited),
         (None, [Source::Members]) => Ok(Sources::Members),
+        (None, [Source::Name(name)]) => Ok(Sources::Name(name.clone())),
         (None, [Source::Open]) => Ok(Sources::Open),
         (None, [Source::Org(name)]) => Ok(Sources::Org(name.clone())),
         (None, _) if from.iter().any(|source| matches!(source, Source::Open)) => {
@@ -133,7 +138,7 @@ pub(crate) fn sources(from: &[Source]) -> Result<Sources, Failure> {
             ))
         }
         (None, _) => Err(Failure::usage(
-            "cannot subscribe: invited, members and org:NAME cannot be combined with other sources. give one --from, or run one tidings sub for each",
+            "cannot subscribe: invited, members, name:NAME and org:NAME cannot be combined with other sources. give one --from, or run one tidings sub for each",
         )),
     }
 }

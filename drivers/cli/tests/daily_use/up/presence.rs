@@ -148,6 +148,37 @@ fn a_replaced_device_keeps_its_own_topic_and_its_former_key_loses_it() {
 
 #[test]
 #[ignore = "slow"]
+fn a_name_as_permission_and_as_source_passes_to_the_replacement() {
+    let site = Site::new();
+    let _service = up(
+        &site,
+        "--may-publish demo/acme/settings=name:office --may-publish demo/acme/news=members",
+    );
+    let publish = |folder: &str, topic: &str| {
+        let flags = format!("--config {folder}/node.toml -m {folder}:{topic}");
+        site.start(&format!("pub demo/acme/{topic} {flags}"))
+    };
+    for name in ["office", "valve"] {
+        site.start(&format!("invite team {name}")).exits(0);
+        publish(name, "news").exits(0);
+    }
+    publish("valve", "settings").awaits("not_permitted");
+    site.start("invite team --revoke office").exits(0);
+    site.shell("mv office former").exits(0);
+    site.start("invite team office").exits(0);
+    publish("office", "settings").exits(0);
+
+    let read = "sub demo/acme/* --from name:office --since start --until-now";
+    let reader = site.start(&format!("{read} --config valve/node.toml"));
+    let out = reader.exits(0).out();
+    let mut facts = Vec::from_iter(out.lines());
+    facts.sort_unstable();
+    assert_eq!(facts, ["office:news", "office:settings"]);
+    site.start(&format!("{read} AT")).exits(2).logged("--trust");
+}
+
+#[test]
+#[ignore = "slow"]
 fn the_metrics_port_pages_the_members_and_top_reads_every_page() {
     let site = Site::new();
     let service = up(
@@ -190,6 +221,8 @@ fn a_rule_with_own_or_for_presence_that_cannot_work_is_refused() {
         ("--admit own", "own needs a filter"),
         ("--presence own", "own needs a filter"),
         ("--may-publish demo/**=own", "own needs a *"),
+        ("--may-publish demo/**=name:a/b", "such as name:office"),
+        ("--admit name:office", "belongs in a permission"),
         ("--presence other=members", "the realm's key"),
         ("--presence none --presence members", "keep one"),
     ] {

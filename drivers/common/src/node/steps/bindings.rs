@@ -39,6 +39,7 @@ impl ErrorKind {
             | NodeError::Payload(_) => Self::Payload,
             NodeError::Refused(
                 Refusal::BadFilter(_)
+                | Refusal::BadName
                 | Refusal::BadOrg
                 | Refusal::BadTopic(_)
                 | Refusal::BadUntil
