@@ -19,7 +19,7 @@
 //! | `OpenCalls` | the calls that each link has open |
 //! | `PendingAnswers` | subscriptions that wait for the peers |
 //! | `Records` | signed records, and who may use each realm and topic |
-//! | `Presence` | which members have a link, and the requests that wait for a change |
+//! | `Presence` | which members have a link, what each has last done, and the requests that wait for a change |
 //! | `Rotation` | the anycast pointers of each topic |
 //! | `DeadLetters` | input that reached nobody |
 //! | `Reports` | diagnostics for the operator |
@@ -72,6 +72,7 @@ pub use self::logs::{LogReader, LogState, LogWriter, Piece, StreamReader, Stream
 pub use self::records::{AccessRules, Admission, RecordWrites};
 pub use self::reports::RefusedRequest;
 pub use self::status::{
-    MemberStatus, PeerStatus, RealmInfo, StationLink, StationStatus, TopicInfo,
+    MemberConnection, MemberConnections, MemberStatus, PeerStatus, RealmInfo, StationLink,
+    StationStatus, TopicInfo,
 };
 pub use self::types::RingWarning;

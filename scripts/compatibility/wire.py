@@ -7,6 +7,7 @@ from pathlib import Path
 
 import anycasts
 import history
+import presence
 import rekeys
 import terms
 from release import (
@@ -34,6 +35,7 @@ def checks() -> Iterator[Check]:
             yield f"a mesh of {stations}, {scheme}", partial(check_mesh, RELEASED, a, b, scheme)
         yield f"a backbone with {stations}", partial(check_backbone, RELEASED, a, b)
     yield from anycasts.checks()
+    yield from presence.checks()
     yield from terms.wire_checks()
     yield from history.wire_checks()
 

@@ -145,6 +145,7 @@ impl Links {
                 | capability::TALLIES
                 | capability::PASSES
                 | capability::PRESENCE
+                | capability::ACTIVITY
                 | capability::ADVERTISED
                 | capability::WORKERS,
             max_frame: config.max_frame,

@@ -25,7 +25,7 @@ mod types;
 mod view;
 
 pub(crate) use self::source::Reach;
-pub use self::types::{Change, Member, Obstacle, PresenceId, State};
+pub use self::types::{Activity, Change, Member, Obstacle, PresenceId, State};
 pub use self::view::View;
 pub use crate::latest::Status;
 pub use crate::wire::Absence;

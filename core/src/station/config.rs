@@ -349,6 +349,7 @@ impl StationConfig {
             | capability::TALLIES
             | capability::PASSES
             | capability::PRESENCE
+            | capability::ACTIVITY
             | capability::ADVERTISED
             | capability::WORKERS
             | bit(self.has_credit, capability::CREDIT)

@@ -7,17 +7,20 @@
 //! second. It remembers nothing else about a watcher, so one that stops asking costs nothing.
 //! Beyond `MAX_HELD` requests of a link, it refuses the next.
 
+mod activity;
+mod connection_log;
 mod roster;
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
+use self::activity::Activity;
+use self::connection_log::ConnectionLog;
 pub(super) use self::roster::{Bookmark, Roster, Row};
 use super::types::Rejection;
 use crate::api::limits::MemoryReport;
 use crate::base::deadlines::Deadlines;
-use crate::base::time::{Instant, Now, soonest};
+use crate::base::time::{Instant, Now, WallMs, soonest};
 use crate::code::{CloseReason, SubscribeRefusal};
 use crate::collections::btree::BTreeMap;
 use crate::link::connection::Ending;
@@ -41,6 +44,7 @@ pub(super) struct Request {
 pub(super) struct Presence {
     /// A roster stays when its realm is no longer trusted, so that its serials never repeat.
     pub(super) rosters: BTreeMap<RealmId, Roster>,
+    pub(super) connection_log: ConnectionLog,
     /// When each member record becomes valid that a clock has dated too far ahead.
     starts: BTreeMap<(RealmId, NodeId), Instant>,
     start_timers: Deadlines<(RealmId, NodeId)>,
@@ -50,23 +54,25 @@ pub(super) struct Presence {
 }
 
 impl Presence {
-    /// Records until when a node is a member, or that it is none.
+    /// Records until when a node is a member, or that it is none. Returns whether that is news.
     pub(super) fn set_member(
         &mut self,
         now: Instant,
         (realm, node): (RealmId, NodeId),
         expires: Option<Instant>,
         has_link: bool,
-    ) {
+    ) -> bool {
         let roster = self.rosters.entry(realm).or_default();
         let before = roster.last_serial;
         match expires {
             Some(expires) => roster.admit(now, node, expires, has_link),
             None => roster.remove(node),
         }
-        if roster.last_serial != before {
+        let is_news = roster.last_serial != before;
+        if is_news {
             self.schedule_round(now);
         }
+        is_news
     }
 
     /// Sets or cancels the time at which `next_started` returns a future member.
@@ -93,11 +99,13 @@ impl Presence {
         }
     }
 
-    pub(super) fn handle_first_link(&mut self, now: Instant, node: NodeId) {
-        self.set_state(now, node, None, None);
+    /// Returns a realm of which the node is a member.
+    pub(super) fn handle_first_link(&mut self, now: Instant, node: NodeId) -> Option<RealmId> {
+        self.set_state(now, node, None, None)
     }
 
-    /// `was_silent` says that nothing has arrived on the link for a probe interval.
+    /// `was_silent` says that nothing has arrived on the link for a probe interval. Returns a realm
+    /// of which the node is a member, and why the node is absent now.
     pub(super) fn handle_last_link_ended(
         &mut self,
         now: Instant,
@@ -105,7 +113,7 @@ impl Presence {
         ending: Ending,
         was_silent: bool,
         address: Option<SocketAddr>,
-    ) {
+    ) -> Option<(RealmId, Absence)> {
         let absence = match ending {
             Ending::Remote(CloseReason::Normal) => Absence::Closed,
             Ending::Remote(_) => Absence::Lost,
@@ -114,7 +122,7 @@ impl Presence {
             _ if ending.reason() == CloseReason::LivenessLost => Absence::TimedOut,
             _ => Absence::Dropped,
         };
-        self.set_state(now, node, Some(absence), address);
+        Some((self.set_state(now, node, Some(absence), address)?, absence))
     }
 
     fn set_state(
@@ -123,31 +131,40 @@ impl Presence {
         node: NodeId,
         absence: Option<Absence>,
         address: Option<SocketAddr>,
-    ) {
-        let mut is_member = false;
-        for row in self
-            .rosters
-            .values_mut()
-            .filter_map(|roster| roster.change(node))
-        {
-            (row.absence, row.since) = (absence, now);
-            row.address = address.map(|address| (address.ip(), address.port()));
-            is_member = true;
+    ) -> Option<RealmId> {
+        let mut member_of = None;
+        for (realm, roster) in &mut self.rosters {
+            if let Some(row) = roster.change(node) {
+                (row.absence, row.since) = (absence, now);
+                row.address = address.map(|address| (address.ip(), address.port()));
+                member_of.get_or_insert(*realm);
+            }
         }
-        if is_member {
-            self.schedule_round(now);
+        member_of.inspect(|_| self.schedule_round(now))
+    }
+
+    /// Notes an accepted fact with this date.
+    #[inline]
+    pub(super) fn handle_fact(&mut self, now: Now, realm: &RealmId, node: NodeId, date: WallMs) {
+        if let Some(row) = self.rosters.get_mut(realm).and_then(|it| it.get_mut(node)) {
+            row.activity.handle_fact(now, date);
         }
     }
 
-    /// Notes a refusal for the operator. Watchers do not see it.
-    pub(super) fn handle_refusal(&mut self, now: Now, node: NodeId, reason: &'static str) {
-        for row in self
-            .rosters
-            .values_mut()
-            .filter_map(|roster| roster.get_mut(node))
-        {
-            row.refusal = Some(Box::new((now.wall, reason)));
-        }
+    pub(super) fn handle_clock(&mut self, now: Now, node: NodeId, stated: WallMs) {
+        self.activities(node)
+            .for_each(|it| it.handle_clock(now, stated));
+    }
+
+    pub(super) fn handle_refusal(&mut self, now: Instant, node: NodeId, reason: &'static str) {
+        self.activities(node)
+            .for_each(|it| it.handle_refusal(now, reason));
+    }
+
+    /// A node's activity in each of its realms. A change of it is no news for a watcher.
+    fn activities(&mut self, node: NodeId) -> impl Iterator<Item = &mut Activity> {
+        let rosters = self.rosters.values_mut();
+        rosters.filter_map(move |roster| Some(&mut roster.get_mut(node)?.activity))
     }
 
     /// Holds a request until a round in which it has news.

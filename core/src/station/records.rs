@@ -456,7 +456,7 @@ impl Records {
         let evidence = &Evidence { now, table };
         let checked = match self.holders.get(link) {
             Some(holder) => self.access.check_holder_presence(evidence, holder, realm),
-            None if self.access.realm_key(&realm) == Some(self.key_id(peer)) => Ok(()),
+            None if self.is_operator((link, peer), realm) => Ok(()),
             None => self.access.check_presence(evidence, peer.id, realm),
         };
         match checked {

@@ -64,10 +64,44 @@ pub struct MemberStatus {
     pub address: Option<core::net::SocketAddr>,
     /// The bytes that it has added to the realm's log today, in UTC. `None` if that is in memory.
     pub stored_today: Option<u64>,
+    /// Whether the station has accepted a fact of it since it started. Calls and tallies are no
+    /// facts.
+    pub has_published: bool,
+    /// When the station accepted its last fact, or else when the station learned of the member.
+    pub silent_since: WallMs,
+    /// Its clock minus the station's in milliseconds, if they differed by over a minute when it
+    /// last connected, and no fact has shown a correction since.
+    pub clock_offset_ms: Option<i64>,
     /// When the station last refused a publication or a subscription of it, and the reason's code.
     pub last_refusal: Option<(WallMs, &'static str)>,
     /// The [lag](TopicInfo::lag) of its slowest subscription.
     pub lag: u64,
+}
+
+/// The result of [`Station::take_member_connections`](crate::Station::take_member_connections).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberConnections {
+    /// The first 64 changes, in their order.
+    pub listed: Vec<MemberConnection>,
+    /// The number of further changes for each [`end`](MemberConnection::end).
+    pub unlisted: Vec<(Option<Absence>, u64)>,
+}
+
+/// A member that has got its first link to a station, or has lost its last one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberConnection {
+    /// A realm of which it is a member.
+    pub realm: RealmId,
+    /// The id of its key.
+    pub id: NodeId,
+    /// The name in its term.
+    pub name: Option<String>,
+    /// The remote address of the link, if the driver has named it.
+    pub address: Option<core::net::SocketAddr>,
+    /// Why the link has ended. `None` if the member has connected.
+    pub end: Option<Absence>,
 }
 
 /// One peer of a station.

@@ -43,3 +43,5 @@ pub const ADVERTISED: u64 = 1 << 17;
 /// Only the subscriptions and claims of workers attract anycasts: the frames whose type ends in
 /// `_worker`. On a link without this bit, every subscription and every claim is a worker's.
 pub const WORKERS: u64 = 1 << 18;
+/// Rows of `presence` that also tell a realm's operator what each member has last done.
+pub const ACTIVITY: u64 = 1 << 19;

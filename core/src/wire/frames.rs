@@ -22,9 +22,9 @@ pub(super) use encode::{
     publish_entries, publish_run_entries,
 };
 pub use interest::{InterestEntries, InterestEntry};
-#[cfg(feature = "alloc")]
-pub(crate) use presence::PresenceRow;
 pub use presence::{Absence, FindPresence, PresencePage};
+#[cfg(feature = "alloc")]
+pub(crate) use presence::{ActivityRow, PresenceRow};
 pub use records::{FindRecords, PutRecord, RecordStored, Records};
 
 /// The protocol version.

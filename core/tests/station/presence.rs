@@ -1,5 +1,7 @@
 //! A station's table of members, its pages and its limits, and a client beside a scripted station.
 
+mod activity;
+
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;

@@ -1,4 +1,8 @@
-"""Copies MQTT messages into tidings. Usage: mqtt_bridge.py NODE_TOML HOST PORT [FILTER]"""
+"""Copies MQTT messages into tidings. Usage: mqtt_bridge.py NODE_TOML HOST PORT [FILTER]
+
+The bridge saves its filter beside NODE_TOML, so that it can unsubscribe from an earlier one. It
+exits with an error if the broker refuses the subscription.
+"""
 
 import queue
 import sys

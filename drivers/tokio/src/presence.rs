@@ -3,7 +3,7 @@
 
 use futures_core::Stream;
 use tidings::NodeId;
-use tidings::presence::{Change, Member, Obstacle, Status};
+use tidings::presence::{Activity, Change, Member, Obstacle, Status};
 use tidings_common::node::Watching;
 
 use crate::unfold::unfold;
@@ -55,6 +55,12 @@ impl Presence {
     /// A snapshot of all members, in the order of their names.
     pub fn members(&self) -> Vec<Member> {
         self.view.members()
+    }
+
+    /// What the stations had last seen of a member when the view loaded. Only a node with the
+    /// realm's own key gets this.
+    pub fn activity(&self, id: NodeId) -> Option<Activity> {
+        self.view.activity(id)
     }
 
     /// Whether the view follows a station.

@@ -92,6 +92,8 @@ def family() -> Family:
     credit_and_history(f)
     workers(f)
     gen_presence.pages(f, partial(given, gen_presence.PRESENCE, "open"))
+    with_activity = gen_presence.PRESENCE | gen_presence.ACTIVITY
+    gen_presence.activities(f, partial(given, with_activity, "open"))
     for count in (0, 8, 9):
         listed = given(PEER_LOGS, "open", enc(frame("outstanding", id=1, peers=bytes(32 * count))))
         if count <= 8:

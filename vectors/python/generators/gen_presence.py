@@ -16,12 +16,20 @@ from model_wire import key_id
 from script import body
 
 PRESENCE = 65536
+ACTIVITY = 524288
 BITS = gen_passes.BITS | PRESENCE
 ASK = body("find_presence", id=1, realm=REALM, cursor=b"")
 
 
 def row(state: int = 1, age: int = 60_000, name: bytes = b"pump") -> bytes:
     return bytes(ALICE.id) + bytes([state]) + age.to_bytes(8) + bytes([len(name)]) + name
+
+
+def activity(
+    published: int = 1, silence: int = 5000, offset: int = 0, age: int = 0, reason: bytes = b""
+) -> bytes:
+    fields = bytes([published]) + silence.to_bytes(8) + offset.to_bytes(8, signed=True)
+    return fields + age.to_bytes(8) + bytes([len(reason)]) + reason
 
 
 PAGE: Json = {"id": 5, "more": 0, "rows": row(), "reset": 1, "cursor": b"opaque"}
@@ -54,6 +62,34 @@ def pages(f: Family, given: Callable[[bytes], Json]) -> None:
         "a_wrong_second_row": row() + row(7),
     }.items():
         f.refuse(f"presence_with_{name}", page(rows=rows), "bad_field")
+
+
+def activities(f: Family, given: Callable[[bytes], Json]) -> None:
+    def page(rows: bytes) -> Json:
+        return given(enc(frame("presence", **(PAGE | {"rows": rows}))))
+
+    for name, rows in {
+        "in_every_state": b"".join(row(state) + activity() for state in range(129, 135)),
+        "between_plain_rows": row(0) + row(129, name=b"") + activity() + row(),
+        "without_a_fact": row(130) + activity(published=0),
+        "with_a_clock_behind": row(129) + activity(offset=-600_000),
+        "with_a_refusal": row(129) + activity(age=3000, reason=b"not_permitted"),
+        "with_an_unknown_reason": row(129) + activity(reason=b"of_a_later_version"),
+        "with_the_greatest_numbers": row(129) + activity(1, 2**53 - 1, 2**63 - 1, 2**53 - 1, b"a"),
+    }.items():
+        f.accept(f"activity_{name}", page(rows), known=True)
+    for name, rows in {
+        "of_a_former_member": row(128) + activity(),
+        "in_an_unknown_state": row(135) + activity(),
+        "that_is_missing": row(129),
+        "that_is_cut_short": row(129) + activity(reason=b"expired")[:-1],
+        "after_a_plain_state": row(1) + activity(),
+        "with_published_2": row(129) + activity(published=2),
+        "with_a_silence_of_2_53": row(129) + activity(silence=2**53),
+        "with_a_refusal_age_of_2_53": row(129) + activity(age=2**53, reason=b"expired"),
+        "with_a_control_in_a_reason": row(129) + activity(reason=b"a\x1b"),
+    }.items():
+        f.refuse(f"activity_{name}", page(rows), "bad_field")
 
 
 def permissions() -> Family:
@@ -124,6 +160,13 @@ def watchers(cases: Cases) -> None:
         ("without_admission", "not_allowed", lines(rule("admit", "none"), for_members), member),
     ):
         cases.add(f"presence_{name}", refusal, ASK, rules, *records, capabilities=BITS)
+    bob = [record("member", ALICE, node=BOB.id)]
+    for name, rules, records, bits in (
+        ("for_the_realm_key", as_operator, bob, BITS | ACTIVITY),
+        ("without_its_bit", as_operator, bob, BITS | 1),
+        ("for_a_member", lines(MEMBERS, for_members), member, BITS | ACTIVITY),
+    ):
+        cases.add(f"activity_{name}", None, ASK, rules, *records, capabilities=bits)
 
 
 def passes() -> Family:

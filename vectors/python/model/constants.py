@@ -195,6 +195,8 @@ class K:
     passes_name_max = 256
     presence_cursor_max = 32
     presence_last_state = 6
+    presence_with_activity = 128
+    presence_activity_bit = 524_288
     passes_life_ms = 86_400_000
     passes_filters = 16
     passes_inviter_bytes = 1024

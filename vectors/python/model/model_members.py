@@ -24,14 +24,25 @@ def are_rows(value: Any) -> bool:
     if type(value) is not bytes:
         return False
     while value:
-        if len(value) < 42 or len(value) < 42 + value[41]:
+        has_activity = len(value) > 32 and value[32] > K.presence_with_activity
+        state = value[32] - has_activity * K.presence_with_activity if len(value) > 32 else 0
+        rest = after_age_and_name(value[33:])
+        if rest is not None and has_activity:
+            is_valid = len(rest) >= 17 and rest[0] <= 1 and is_uint(int.from_bytes(rest[1:9]))
+            rest = after_age_and_name(rest[17:]) if is_valid else None
+        if rest is None or state > K.presence_last_state:
             return False
-        state, age, name = value[32], int.from_bytes(value[33:41]), value[42 : 42 + value[41]]
-        try:
-            is_named_well = not name or is_name(name.decode())
-        except UnicodeDecodeError:
-            return False
-        if state > K.presence_last_state or not is_uint(age) or not is_named_well:
-            return False
-        value = value[42 + len(name) :]
+        value = rest
     return True
+
+
+def after_age_and_name(data: bytes) -> bytes | None:
+    """What follows `u64(age) ‖ len(name) ‖ name`, unless that is invalid."""
+    if len(data) < 9 or len(data) < 9 + data[8]:
+        return None
+    try:
+        name = data[9 : 9 + data[8]].decode()
+    except UnicodeDecodeError:
+        return None
+    is_valid = is_uint(int.from_bytes(data[:8])) and (not name or is_name(name))
+    return data[9 + data[8] :] if is_valid else None

@@ -140,6 +140,8 @@ def family(entry: Json) -> Json:
         realm, who = Realm(entry, entry["rules"], frame["realm"]), Who(entry["seed"])
         if (wire.key_id(who.key).hex(), "") not in realm.rules("trust"):
             realm.check_presence(who.id)
+        elif entry["capabilities"] & K.presence_activity_bit:
+            return {"answer": "activity"}
         return {"answer": "presence"}
     if kind == "publish":
         check_publish(entry, frame)

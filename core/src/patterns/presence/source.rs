@@ -7,14 +7,15 @@
 //! such a claim once another station has later news of that member. After a refusal, the source
 //! asks again with a growing pause.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use super::types::Obstacle;
+use super::types::{Activity, Obstacle};
 use crate::collections::btree::BTreeMap;
 use crate::link::PROBE_EVERY;
-use crate::wire::{Absence, PresencePage, PresenceRow};
+use crate::wire::{Absence, ActivityRow, PresencePage, PresenceRow};
 use crate::{Duration, Instant, LinkId, NodeId, Now};
 
 /// How long a member has to replace a link that broke.
@@ -46,10 +47,12 @@ pub(super) struct Claim {
     pub(super) since: Now,
     /// Until then, an absent member may be about to return, here or at another station.
     pub(super) grace_ends: Instant,
+    /// Only a list of all members has it, so it outlasts the rows of later changes.
+    pub(super) activity: Option<Box<Activity>>,
 }
 
 impl Claim {
-    fn new(now: Now, row: &PresenceRow<'_>) -> Self {
+    fn new(now: Now, row: &PresenceRow<'_>, old: Option<Self>) -> Self {
         let grace = match row.absence {
             None => 0,
             // A member that has timed out has already been silent for longer than the grace.
@@ -61,6 +64,10 @@ impl Claim {
             absence: row.absence,
             since: now.before(Duration::from_millis(row.age_ms)),
             grace_ends: (now.mono).saturating_add_millis(grace.saturating_sub(row.age_ms)),
+            activity: match row.activity {
+                Some(row) => Some(Box::new(activity(now, row))),
+                None => old.and_then(|old| old.activity),
+            },
         }
     }
 
@@ -78,6 +85,16 @@ impl Claim {
     pub(super) fn rank(&self, now: Instant) -> impl Ord {
         let link = self.absence.is_none().then_some(Reverse(self.since.wall));
         (link, self.is_linked(now), self.was_seen(), self.since.wall)
+    }
+}
+
+fn activity(now: Now, row: ActivityRow<'_>) -> Activity {
+    let ago = |ms| now.wall.saturating_sub(ms);
+    Activity {
+        has_published: row.has_published,
+        silent_since: ago(row.silence_ms),
+        clock_offset_ms: row.clock_offset_ms,
+        last_refusal: row.refusal.map(|(age, reason)| (ago(age), reason.into())),
     }
 }
 
@@ -126,7 +143,8 @@ impl Source {
             if !row.is_member {
                 claims.remove(&row.node);
             } else if claims.len() < limit || claims.contains_key(&row.node) {
-                claims.insert(row.node, Claim::new(now, &row));
+                let old = claims.remove(&row.node);
+                claims.insert(row.node, Claim::new(now, &row, old));
             } else {
                 self.pause_ms = MAX_PAUSE_MS;
                 self.handle_obstacle(now.mono, Obstacle::TooManyMembers);

@@ -36,6 +36,24 @@ impl Member {
     }
 }
 
+/// What the stations had last seen of a member when a view loaded their lists, which tells why
+/// the member is silent. Its times are by this node's clock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Activity {
+    /// Whether a station has accepted a fact of the member since that station started. Calls and
+    /// tallies are no facts.
+    pub has_published: bool,
+    /// When a station accepted its last fact. Without one, this is when the last of the stations
+    /// started, or learned of the member.
+    pub silent_since: WallMs,
+    /// As in [`MemberStatus`](crate::MemberStatus::clock_offset_ms), from the station that has the
+    /// member's newest link.
+    pub clock_offset_ms: Option<i64>,
+    /// When a station last refused a publication or a subscription of it, and the reason's code.
+    pub last_refusal: Option<(WallMs, String)>,
+}
+
 /// Whether a member is connected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -14,7 +14,7 @@ use core::mem;
 
 use super::members::Members;
 use super::source::{Claim, Reach, Source};
-use super::types::{Change, Member, Obstacle, PresenceId, State};
+use super::types::{Activity, Change, Member, Obstacle, PresenceId, State};
 use crate::base::deadlines::Deadlines;
 use crate::code::SubscribeRefusal;
 use crate::latest::Status;
@@ -64,6 +64,23 @@ impl View {
     /// All members, in the order of their names.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
         self.members.iter()
+    }
+
+    /// What the stations had last seen of a member when they sent their lists. The view does not
+    /// update it, so open a new one for newer details.
+    ///
+    /// Only a node with the realm's own key gets this, and only from stations with the capability
+    /// `activity`. Of several stations, the one with the latest news decides each part.
+    pub fn activity(&self, id: NodeId) -> Option<Activity> {
+        let all = || (self.claims(id)).filter_map(|it| Some((it, it.activity.as_deref()?)));
+        let (_, last_fact) = all().max_by_key(|(_, it)| (it.has_published, it.silent_since))?;
+        let (_, last_link) =
+            all().max_by_key(|(it, _)| (it.absence.is_none(), it.was_seen(), it.since.wall))?;
+        Some(Activity {
+            clock_offset_ms: last_link.clock_offset_ms,
+            last_refusal: all().filter_map(|(_, it)| it.last_refusal.clone()).max(),
+            ..*last_fact
+        })
     }
 
     /// `Live` while the view follows at least one station, and `Offline` while it has no link.

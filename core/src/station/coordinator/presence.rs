@@ -13,10 +13,10 @@ use crate::base::time::Now;
 use crate::code::SubscribeRefusal;
 use crate::link::connection::Ending;
 use crate::station::presence::{Bookmark, Request, Row};
-use crate::station::status::MemberStatus;
+use crate::station::status::{MemberConnection, MemberConnections, MemberStatus};
 use crate::station::types::{PeerLinks, Rejection};
-use crate::wire::{FindPresence, Frame, PresencePage};
-use crate::{LinkId, NodeId, RealmId, topic};
+use crate::wire::{Absence, FindPresence, Frame, PresencePage, Publication, capability};
+use crate::{LinkId, NodeId, RealmId, call, topic};
 
 /// The most bytes of rows in one page. A link with that much unsent gets no further page.
 const MAX_PAGE: usize = 64 * 1024;
@@ -39,6 +39,18 @@ impl Station {
         })
     }
 
+    /// Returns the members that have connected or disconnected since the last call, for the
+    /// operator's log. A member's further links beside its first one are no change.
+    pub fn take_member_connections(&mut self) -> MemberConnections {
+        let mut taken = self.presence.connection_log.take();
+        // A term can arrive just after its member record, so the names are looked up only now.
+        for change in &mut taken.listed {
+            let name = self.records.name_of(change.realm, change.id);
+            change.name = name.map(String::from);
+        }
+        taken
+    }
+
     fn describe_member(&self, now: Now, place: u64, realm: RealmId, row: &Row) -> MemberStatus {
         let links = || self.links.of_node(row.node);
         let lags = links()
@@ -50,17 +62,21 @@ impl Station {
         let newest = links().filter_map(|link| self.links.connections.get(link));
         let newest = newest.max_by_key(|connection| connection.since().mono);
         let age = now.mono.saturating_since(row.since);
+        let (activity, ago) = (row.activity.describe(now), |ms| now.wall.saturating_sub(ms));
         MemberStatus {
             place,
             realm,
             id: row.node,
             name: self.records.name_of(realm, row.node).map(String::from),
             links: links().count(),
-            since: now.wall.saturating_sub(age.as_millis() as u64),
+            since: ago(age.as_millis() as u64),
             reason: row.absence,
             address: newest.map_or_else(|| row.address.map(Into::into), |it| it.state.address),
             stored_today: self.logs.stored_today(now.wall, &realm, &row.node),
-            last_refusal: row.refusal.as_deref().copied(),
+            has_published: activity.has_published,
+            silent_since: ago(activity.silence_ms),
+            clock_offset_ms: activity.clock_offset_ms,
+            last_refusal: activity.refusal.map(|(age, reason)| (ago(age), reason)),
             lag: lags.max().unwrap_or(0),
         }
     }
@@ -126,7 +142,9 @@ impl Station {
         }
         let max_len = connection.state.max_object.min(MAX_PAGE);
         let name_of = |node| self.records.name_of(realm, node);
-        let page = roster.page(now.mono, bookmark, max_len, name_of);
+        let shows_activity = self.links.connections.supports(link, capability::ACTIVITY)
+            && self.records.is_operator((link, peer), realm);
+        let page = roster.page(now, bookmark, shows_activity, max_len, name_of);
         let page = PresencePage {
             id,
             more: page.next.has_more,
@@ -138,9 +156,21 @@ impl Station {
         Ok(())
     }
 
+    /// Notes a publication of one of this station's nodes. Calls and tallies are no facts.
+    #[inline]
+    pub(super) fn note_accepted(&mut self, now: Now, publication: &Publication<'_>) {
+        if !call::is_call_topic(publication.topic) && !topic::is_tally(publication.topic) {
+            let (node, date) = (publication.publisher, publication.published_at);
+            self.presence
+                .handle_fact(now, &publication.realm, node, date);
+        }
+    }
+
     pub(super) fn note_link_established(&mut self, now: Now, link: LinkId) {
-        if let Some(node) = self.links.add_to_node(link) {
-            self.presence.handle_first_link(now.mono, node);
+        if let Some(node) = self.links.add_to_node(link)
+            && let Some(realm) = self.presence.handle_first_link(now.mono, node)
+        {
+            self.log_connection((realm, node), link, None);
         }
     }
 
@@ -149,8 +179,29 @@ impl Station {
         if let Some(node) = self.links.remove_from_node(link) {
             let address = self.link_address(link);
             let was_silent = self.links.silence(now.mono, link) >= self.config.probe_every;
-            self.presence
-                .handle_last_link_ended(now.mono, node, ending, was_silent, address);
+            let ended =
+                (self.presence).handle_last_link_ended(now.mono, node, ending, was_silent, address);
+            if let Some((realm, end)) = ended {
+                self.log_connection((realm, node), link, Some(end));
+            }
+        }
+    }
+
+    fn log_connection(
+        &mut self,
+        (realm, id): (RealmId, NodeId),
+        link: LinkId,
+        end: Option<Absence>,
+    ) {
+        if !self.records.is_nameless_service(realm, id) {
+            let address = self.link_address(link);
+            self.presence.connection_log.add(MemberConnection {
+                realm,
+                id,
+                name: None,
+                address,
+                end,
+            });
         }
     }
 
@@ -169,10 +220,23 @@ impl Station {
 
     pub(super) fn list_member(&mut self, now: Now, (realm, node): (RealmId, NodeId)) {
         let expires = self.records.member_until(now, realm, node);
-        let has_link = self.links.of_node(node).next().is_some();
-        self.presence
-            .set_member(now.mono, (realm, node), expires, has_link);
+        let link = self.links.of_node(node).next();
+        let is_news = (self.presence).set_member(now.mono, (realm, node), expires, link.is_some());
+        if let Some(link) = link.filter(|_| is_news && expires.is_some()) {
+            self.note_early_link(now, (realm, node), link);
+        }
         let start = self.records.member_from(now, realm, node);
         self.presence.set_start((realm, node), start);
+    }
+
+    /// Catches up on a link that a node had before the station learned of its membership.
+    fn note_early_link(&mut self, now: Now, (realm, node): (RealmId, NodeId), link: LinkId) {
+        self.log_connection((realm, node), link, None);
+        let connection = self.links.connections.get(link);
+        if let Some(stated) = connection.and_then(|it| it.state.stated_clock) {
+            let age = now.mono.saturating_since(stated.mono).as_millis() as u64;
+            self.presence
+                .handle_clock(now, node, stated.wall.saturating_add(age));
+        }
     }
 }

@@ -402,6 +402,9 @@ impl Station {
         crate::station::decision::Decision::record(&mut self.decisions, origin, admitted.is_err());
         record!(self, input.map(|it| Self::decision_entry(it, &admitted)));
         self.links.begin_publish(link);
+        if let Some(input) = input.filter(|_| admitted.is_ok()) {
+            self.note_accepted(now, &input.publication);
+        }
         match admitted {
             Ok(Admitted::Stored(subscribers, ring)) => {
                 let lag = &mut (&mut self.logs.rings, &self.mesh);

@@ -61,7 +61,7 @@ impl Station {
     ) {
         let sender = (self.links.remote_id(link), self.link_address(link));
         if let Some(node) = sender.0.filter(|_| code != DiagnosticCode::NearLimit) {
-            self.presence.handle_refusal(now, node, reason);
+            self.presence.handle_refusal(now.mono, node, reason);
         }
         let pass_name = self.records.named_holder(link).map(|(_, name)| name);
         self.reports
@@ -77,10 +77,12 @@ impl Station {
         if let Some(connection) = self.links.connections.get_mut(link) {
             connection.state.stated_clock = Some(Now::new(now.mono, stated));
         }
+        let Some(node) = self.links.remote_id(link) else {
+            return;
+        };
+        self.presence.handle_clock(now, node, stated);
         let offset = stated.since(now.wall);
-        if offset.unsigned_abs() > SKEW_MS
-            && let Some(node) = self.links.remote_id(link)
-        {
+        if offset.unsigned_abs() > SKEW_MS {
             let request = RefusedRequest {
                 node,
                 address: self.link_address(link),

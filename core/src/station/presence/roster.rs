@@ -8,12 +8,12 @@
 //! A former member leaves only a note in a short list. A watcher that has missed a note which was
 //! pushed out of that list gets all members again.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
+use super::activity::Activity;
 use crate::NodeId;
-use crate::base::time::{Instant, WallMs, soonest};
+use crate::base::time::{Instant, Now, soonest};
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::station::types::prefix;
 use crate::wire::{Absence, PresenceRow};
@@ -32,7 +32,7 @@ pub(in crate::station) struct Row {
     pub(in crate::station) since: Instant,
     /// The host and the port of the last link that has ended. A `SocketAddr` would be larger.
     pub(in crate::station) address: Option<(IpAddr, u16)>,
-    pub(in crate::station) refusal: Option<Box<(WallMs, &'static str)>>,
+    pub(in crate::station) activity: Activity,
     /// When the member record expires.
     expires: Instant,
     serial: u64,
@@ -46,12 +46,15 @@ pub(in crate::station) struct Bookmark {
     after: u64,
     /// Whether the previous page was full.
     pub(in crate::station) has_more: bool,
+    /// Whether the list of all members has ended, so that only changes follow.
+    has_list: bool,
 }
 
 impl Bookmark {
     pub(in crate::station) fn encode(self) -> Vec<u8> {
         let (began, after) = (self.began.to_be_bytes(), self.after.to_be_bytes());
-        [&began[..], &after, &[self.has_more.into()]].concat()
+        let flags = u8::from(self.has_more) | u8::from(self.has_list) << 1;
+        [&began[..], &after, &[flags]].concat()
     }
 
     pub(in crate::station) fn decode(cursor: &[u8]) -> Option<Self> {
@@ -60,7 +63,8 @@ impl Bookmark {
         Some(Self {
             began: u64::from_be_bytes(*began),
             after: u64::from_be_bytes(*after),
-            has_more: rest == [1],
+            has_more: matches!(rest, [1 | 3]),
+            has_list: !matches!(rest, [1]),
         })
     }
 
@@ -134,7 +138,7 @@ impl Roster {
             absence: (!has_link).then_some(Absence::NotSeen),
             since: now,
             address: None,
-            refusal: None,
+            activity: Activity::new(now),
             expires,
             serial: 0,
         });
@@ -188,10 +192,14 @@ impl Roster {
     }
 
     /// Encodes the changes after a bookmark, in at most `max_len` bytes.
+    ///
+    /// With `shows_activity`, the rows of a list of all members have that too. Those of later
+    /// changes never do.
     pub(in crate::station) fn page<'a>(
         &self,
-        now: Instant,
+        now: Now,
         bookmark: Option<Bookmark>,
+        shows_activity: bool,
         max_len: usize,
         name_of: impl Fn(NodeId) -> Option<&'a str>,
     ) -> Page {
@@ -202,10 +210,12 @@ impl Roster {
             began,
             after,
             has_more: false,
+            has_list: bookmark.is_some_and(|it| it.has_list),
         };
         let mut rows = Vec::new();
         while let Some((serial, mut row)) = self.next_change(now, next) {
             let len = rows.len();
+            row.activity = row.activity.filter(|_| shows_activity && !next.has_list);
             row.name = name_of(row.node).filter(|_| row.is_member);
             row.encode(&mut rows);
             if rows.len() > max_len {
@@ -216,7 +226,7 @@ impl Roster {
             next.after = serial;
         }
         if !next.has_more {
-            next.after = self.last_serial;
+            (next.after, next.has_list) = (self.last_serial, true);
         }
         Page {
             is_first: bookmark.is_none(),
@@ -226,7 +236,7 @@ impl Roster {
     }
 
     /// The first change after a bookmark, with its serial and without a name.
-    fn next_change<'a>(&self, now: Instant, bookmark: Bookmark) -> Option<(u64, PresenceRow<'a>)> {
+    fn next_change<'a>(&self, now: Now, bookmark: Bookmark) -> Option<(u64, PresenceRow<'a>)> {
         let changed = self.by_serial.range(bookmark.after + 1..).next();
         let changed = changed.and_then(|(_, slot)| self.row(*slot));
         let departed = self.departed.range(bookmark.departed_after() + 1..).next();
@@ -240,8 +250,11 @@ impl Roster {
             node,
             is_member: row.is_some(),
             absence: row.and_then(|row| row.absence),
-            age_ms: row.map_or(0, |row| now.saturating_since(row.since).as_millis() as u64),
+            age_ms: row.map_or(0, |row| {
+                now.mono.saturating_since(row.since).as_millis() as u64
+            }),
             name: None,
+            activity: row.map(|row| row.activity.describe(now)),
         };
         Some((serial, row))
     }

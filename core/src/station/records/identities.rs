@@ -26,6 +26,20 @@ impl Records {
         })
     }
 
+    /// Whether a link belongs to the realm's own key.
+    pub(in crate::station) fn is_operator(
+        &self,
+        (link, peer): (LinkId, &Peer),
+        realm: RealmId,
+    ) -> bool {
+        self.holders.get(link).is_none() && self.access.realm_key(&realm) == Some(self.key_id(peer))
+    }
+
+    /// Whether a member is a distributor that was not invited under a name, as that of `up` is.
+    pub(in crate::station) fn is_nameless_service(&self, realm: RealmId, node: NodeId) -> bool {
+        self.is_appointed(realm, node.as_bytes()) && self.name_of(realm, node).is_none()
+    }
+
     /// Whether members need this record to get their keys from a distributor of a trusted realm.
     pub(super) fn is_for_service(&self, record: &Record) -> bool {
         let is_distributor = |node: &NodeId| self.is_appointed(record.realm(), node.as_bytes());

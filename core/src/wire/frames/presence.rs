@@ -12,6 +12,8 @@ use crate::{NodeId, RealmId, topic};
 
 /// The longest cursor, in bytes.
 const MAX_CURSOR: usize = 32;
+/// What a row adds to its state if the member's activity follows.
+const WITH_ACTIVITY: u8 = 128;
 
 /// Asks a station for the changes of a realm's members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +59,8 @@ pub enum Absence {
     Closed = 3,
     /// Its connection broke, as when its process is killed.
     Lost = 4,
-    /// It stopped answering, as when its power or its network fails.
+    /// It stopped answering, as when its power or its network fails. The station waits for three
+    /// keepalive intervals.
     TimedOut = 5,
     /// The station ended the link, for example after a protocol error.
     Dropped = 6,
@@ -92,21 +95,20 @@ pub(crate) struct PresenceRow<'a> {
     /// For how long that has been so.
     pub(crate) age_ms: u64,
     pub(crate) name: Option<&'a str>,
+    pub(crate) activity: Option<ActivityRow<'a>>,
 }
 
 impl<'a> PresenceRow<'a> {
     /// Removes a valid row from the front of `bytes`.
     fn take(bytes: &mut &'a [u8]) -> Option<Self> {
-        let (node, rest) = bytes.split_first_chunk()?;
-        let (&state, rest) = rest.split_first()?;
-        let (age, rest) = rest.split_first_chunk()?;
-        let (&name_len, rest) = rest.split_first()?;
-        let (name, rest) = rest.split_at_checked(name_len.into())?;
-        let row = Self {
-            node: NodeId::new(*node),
+        let node = NodeId::new(take_array(bytes)?);
+        let [state] = take_array(bytes)?;
+        Some(Self {
+            node,
             is_member: state != 0,
-            absence: match state {
-                0 | 1 => None,
+            absence: match state & !WITH_ACTIVITY {
+                0 if state == 0 => None,
+                1 => None,
                 2 => Some(Absence::NotSeen),
                 3 => Some(Absence::Closed),
                 4 => Some(Absence::Lost),
@@ -114,25 +116,80 @@ impl<'a> PresenceRow<'a> {
                 6 => Some(Absence::Dropped),
                 _ => return None,
             },
-            age_ms: u64::from_be_bytes(*age),
-            name: Some(str::from_utf8(name).ok()?).filter(|name| !name.is_empty()),
-        };
-        *bytes = rest;
-        (row.age_ms < NUMBER_LIMIT && row.name.is_none_or(topic::is_member_name)).then_some(row)
+            age_ms: take_age(bytes)?,
+            name: Some(take_name(bytes)?).filter(|name| !name.is_empty()),
+            activity: match state & WITH_ACTIVITY {
+                0 => None,
+                _ => Some(ActivityRow::take(bytes)?),
+            },
+        })
     }
 
     #[cfg(feature = "alloc")]
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        let name = self.name.unwrap_or_default();
+        let state = self.absence.map_or(self.is_member.into(), |it| it as u8);
         out.extend(self.node.as_bytes());
-        out.push(match self.absence {
-            Some(absence) => absence as u8,
-            None => self.is_member.into(),
-        });
-        out.extend(self.age_ms.min(NUMBER_LIMIT - 1).to_be_bytes());
-        out.push(name.len() as u8);
-        out.extend(name.as_bytes());
+        out.push(state + self.activity.map_or(0, |_| WITH_ACTIVITY));
+        write_age_and_name(out, self.age_ms, self.name.unwrap_or_default());
+        if let Some(activity) = &self.activity {
+            activity.encode(out);
+        }
     }
+}
+
+/// What a station tells the realm's operator about a member (WIRE.md section 19.1).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ActivityRow<'a> {
+    pub(crate) has_published: bool,
+    /// For how long the station has accepted no fact of the member.
+    pub(crate) silence_ms: u64,
+    /// The member's clock minus the station's.
+    pub(crate) clock_offset_ms: Option<i64>,
+    /// The age and the reason of the last refusal.
+    pub(crate) refusal: Option<(u64, &'a str)>,
+}
+
+impl<'a> ActivityRow<'a> {
+    fn take(bytes: &mut &'a [u8]) -> Option<Self> {
+        let [published] = take_array(bytes).filter(|[flag]| *flag <= 1)?;
+        Some(Self {
+            has_published: published == 1,
+            silence_ms: take_age(bytes)?,
+            clock_offset_ms: Some(i64::from_be_bytes(take_array(bytes)?)).filter(|ms| *ms != 0),
+            refusal: Some((take_age(bytes)?, take_name(bytes)?)).filter(|(_, it)| !it.is_empty()),
+        })
+    }
+
+    #[cfg(feature = "alloc")]
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.push(self.has_published.into());
+        out.extend(self.silence_ms.min(NUMBER_LIMIT - 1).to_be_bytes());
+        out.extend(self.clock_offset_ms.unwrap_or(0).to_be_bytes());
+        let (age_ms, reason) = self.refusal.unwrap_or_default();
+        write_age_and_name(out, age_ms, reason);
+    }
+}
+
+fn take_array<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+    bytes.split_off(..N)?.try_into().ok()
+}
+
+fn take_age(bytes: &mut &[u8]) -> Option<u64> {
+    Some(u64::from_be_bytes(take_array(bytes)?)).filter(|age| *age < NUMBER_LIMIT)
+}
+
+/// Takes a text that is empty or follows the rule for names, so that it is safe to print.
+fn take_name<'a>(bytes: &mut &'a [u8]) -> Option<&'a str> {
+    let [len] = take_array(bytes)?;
+    let name = str::from_utf8(bytes.split_off(..usize::from(len))?).ok()?;
+    (name.is_empty() || topic::is_member_name(name)).then_some(name)
+}
+
+#[cfg(feature = "alloc")]
+fn write_age_and_name(out: &mut Vec<u8>, age_ms: u64, name: &str) {
+    out.extend(age_ms.min(NUMBER_LIMIT - 1).to_be_bytes());
+    out.push(name.len() as u8);
+    out.extend(name.as_bytes());
 }
 
 pub(super) fn read_rows(value: Value<'_>) -> Option<&[u8]> {

@@ -8,6 +8,7 @@ mod access;
 mod args;
 mod dead_letters;
 mod drill;
+mod members;
 #[cfg(unix)]
 mod open_files;
 mod peers;
@@ -36,6 +37,7 @@ use crate::terminal::stderr::log;
 pub(crate) use access::Access;
 pub(crate) use args::StationArgs;
 use dead_letters::DeadLetterLog;
+use members::MemberLog;
 use peers::PeerLog;
 use reload::Reloader;
 use reports::{ConnectionLog, ReportLog};
@@ -67,6 +69,7 @@ pub(crate) struct RunningStation {
     station: Arc<StationServer>,
     records: Option<RecordStoreHealth>,
     peers: PeerLog,
+    members: MemberLog,
     dead_letters: DeadLetterLog,
     reloader: Option<Reloader>,
 }
@@ -131,6 +134,7 @@ impl RunningStation {
             station,
             records,
             peers: PeerLog::new(&settings),
+            members: MemberLog::new(args.names.clone()),
             dead_letters: DeadLetterLog::new(args.names.clone()),
             reloader: hangups.map(|hangups| Reloader {
                 hangups,
@@ -165,8 +169,11 @@ impl RunningStation {
             }
             connections.update(station);
             self.peers.update(station);
+            let changes = (station.handle()).with(|station, _| station.take_member_connections());
+            self.members.update(changes);
             self.dead_letters.update(station).await;
         }
+        self.members.sum_up();
         log("closing");
         let totals = totals(station);
         drain(station).await;

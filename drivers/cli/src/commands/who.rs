@@ -3,7 +3,7 @@
 //!
 //! The command waits for no decryption keys, so it needs no distributor (key server). With the
 //! folder of `tidings up`, it asks with the realm's own key, which needs no `--presence` rule at
-//! the stations.
+//! the stations, and to which they also tell why a member is silent.
 
 mod operator;
 mod rows;
@@ -29,6 +29,7 @@ use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure, output_failed, write_output};
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
+use crate::values::activity::Activity;
 use crate::values::{parse, realm};
 
 /// How long the list may make no progress. It exceeds the 30 s after which a view goes on without
@@ -45,7 +46,10 @@ const MAX_LOOKUPS: usize = 16;
     mut_arg("key", |arg| arg.help("The key file of a member, or of the realm")),
     mut_arg("realm", |arg| arg.help("The realm [default: that of DIR or --config]")),
     mut_arg("wait", |arg| arg.help("How long to wait for a station, and for its list to advance [default: 5s for a host to answer and 30s once it has, 40s for the list]")),
-    after_help = "Examples:\n  tidings who team --offline-for 1h\n  tidings who --config desk/node.toml --follow"
+    after_help = "The operator's list also shows when a station last accepted a fact of each member, its last \
+refusal, and its clock if that was over a minute off when it connected. Calls and tallies are no \
+facts, and a station's restart forgets all three. The changes of --follow lack them. In JSON, they \
+are last_fact or no_fact_since, last_refusal and clock_offset_ms.\n\nExamples:\n  tidings who team --offline-for 1h\n  tidings who --config desk/node.toml --follow"
 )]
 pub(crate) struct WhoArgs {
     /// The folder of tidings up, to ask as its operator; a member passes --config instead, and
@@ -128,6 +132,9 @@ async fn list(
 
     let mut services = distributors(node, RealmId::of_name(realm), &args.node, &members).await;
     let mut rows = Vec::from_iter(members.iter().map(Row::of));
+    for row in &mut rows {
+        row.activity = view.activity(row.id).map(Activity::in_view);
+    }
     if let Some(operator) = operator {
         services.extend(operator.distributor());
         rows.extend(operator.unlisted(&members)?);

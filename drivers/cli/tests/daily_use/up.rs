@@ -13,6 +13,7 @@ mod presence;
 mod rekeys;
 mod sealing;
 mod secrets;
+mod silence;
 mod slow_links;
 mod sources;
 mod spares;

@@ -54,6 +54,8 @@ fn next_answer(station: &mut Station, link: &Peer, now: Now) -> Result<Option<An
         return Ok(Some(
             match Frame::decode_with(&body, capability::PRESENCE)? {
                 Frame::Subscribed(_) => Ok("subscribed"),
+                // The state of the first row follows its node id.
+                Frame::Presence(page) if page.rows.get(32) > Some(&128) => Ok("activity"),
                 Frame::Presence(_) => Ok("presence"),
                 Frame::Refused(refusal) => Err(refusal.reason.text()),
                 Frame::Published(answer) => {

@@ -219,6 +219,16 @@ const MESH: &[Row] = &[
 
 const STATION: &[Row] = &[
     [
+        "member_connected",
+        "a member has got its first link to this station; beyond 60 changes in 10 s, one line counts the others",
+        "nothing",
+    ],
+    [
+        "member_disconnected",
+        "the last link of a member has ended; beyond 60 changes in 10 s, one line for each reason counts the others",
+        "explain the reason that comes with it",
+    ],
+    [
         "dead_letter",
         "a publication reached no subscriber, or a frame had an unknown type",
         "explain the reason that comes with it",

@@ -8,6 +8,7 @@ use tidings::MemberStatus;
 
 use super::snapshot::Observed;
 use crate::terminal::format;
+use crate::values::activity::Activity;
 use crate::values::names::Names;
 
 /// The most members in a page, which bounds how long a request holds the station's lock.
@@ -32,14 +33,9 @@ pub(crate) struct Member {
     pub(crate) reason: Option<String>,
     pub(crate) address: Option<SocketAddr>,
     pub(crate) stored_today: Option<u64>,
-    pub(crate) last_refusal: Option<Refusal>,
+    #[serde(flatten)]
+    pub(crate) activity: Activity,
     pub(crate) lag: u64,
-}
-
-#[derive(Clone, Debug, Deserialize, Serialize)]
-pub(crate) struct Refusal {
-    pub(crate) at: u64,
-    pub(crate) reason: String,
 }
 
 impl MemberPage {
@@ -66,6 +62,7 @@ impl MemberPage {
 impl Member {
     fn of(status: MemberStatus, names: &Names) -> Self {
         Self {
+            activity: Activity::at_station(&status),
             place: status.place,
             realm: status.realm.to_string(),
             id: status.id.to_string(),
@@ -75,10 +72,6 @@ impl Member {
             reason: status.reason.map(|reason| reason.to_string()),
             address: status.address,
             stored_today: status.stored_today,
-            last_refusal: status.last_refusal.map(|(at, reason)| Refusal {
-                at: at.as_millis(),
-                reason: reason.to_owned(),
-            }),
             lag: status.lag,
         }
     }

@@ -40,12 +40,13 @@ impl Members {
         next.is_none()
     }
 
-    /// The most lag comes first, then the latest refusal, and then the most bytes.
+    /// The most lag comes first, then wrong clocks, then the latest refusal, and then the most bytes.
     pub(super) fn select(&self) -> Selection {
         let mut all = Vec::from_iter(self.by_place.values());
         all.sort_by_key(|row| {
-            let refused_at = row.last_refusal.as_ref().map(|refusal| refusal.at);
-            Reverse((row.lag, refused_at, row.stored_today))
+            let has_wrong_clock = row.activity.clock_offset_ms.is_some();
+            let refused_at = row.activity.last_refusal.as_ref().map(|refusal| refusal.at);
+            Reverse((row.lag, has_wrong_clock, refused_at, row.stored_today))
         });
         Selection {
             omitted: all.len().saturating_sub(MAX_SHOWN),

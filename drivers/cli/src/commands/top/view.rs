@@ -204,8 +204,9 @@ impl View {
                 None => format!("{:.16}", member.id),
             };
             who.extend(member.address.map(|address| format!(" {}", address.ip())));
-            if let Some(refusal) = &member.last_refusal {
-                who += &format!(", {} {} ago", refusal.reason, age(refusal.at));
+            let activity = member.activity.to_string();
+            if !activity.is_empty() {
+                who += &format!(", {activity}");
             }
             let stored = member.stored_today.map(|bytes| ByteSize(bytes).to_string());
             [
@@ -221,7 +222,7 @@ impl View {
             "for",
             "kept today",
             "lag",
-            "name, address, last refusal",
+            "name, address, activity",
         ];
         Section::new("members", self.members.omitted, header, rows)
     }

@@ -1,17 +1,21 @@
 //! Formats the output of `tidings who`, as a table or as JSON. Each member gets a line that says
-//! whether it is connected and since when, and a summary counts the members in each state.
+//! whether it is connected and since when, and a summary counts the members in each state. For the
+//! operator, the line also says why the member may be silent.
 
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tidings::NodeId;
 use tidings::presence::{Absence, Member, State};
 
 use crate::terminal::format;
+use crate::values::activity::Activity;
 use crate::values::names::shown;
 
 /// A longer name shifts only its own line.
 const MAX_NAME_WIDTH: usize = 32;
+/// Fits a date and an age.
+const SINCE_WIDTH: usize = 38;
 
 /// One member. Rows sort by name.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +26,7 @@ pub(super) struct Row {
     /// In Unix milliseconds. `None` if no station lists the member.
     since: Option<u64>,
     reason: Option<&'static str>,
+    pub(super) activity: Option<Activity>,
 }
 
 impl Row {
@@ -32,6 +37,7 @@ impl Row {
             state: member.state.text(),
             since: Some(member.since.as_millis()),
             reason: member.reason.map(Absence::text),
+            activity: None,
         }
     }
 
@@ -51,6 +57,7 @@ impl Row {
             state: State::Offline.text(),
             since: None,
             reason: Some(reason),
+            activity: None,
         }
     }
 
@@ -84,9 +91,14 @@ impl Layout {
     pub(super) fn line(&self, row: &Row) -> String {
         let (id, state) = (row.id.to_string(), row.state);
         let Self::Table { name_width } = *self else {
-            let object = json!({
+            let mut object = json!({
                 "name": row.name, "id": id, "state": state, "since": row.since, "reason": row.reason,
             });
+            if let (Some(object), Value::Object(more)) =
+                (object.as_object_mut(), json!(row.activity))
+            {
+                object.extend(more);
+            }
             return format::printable_json(&object.to_string()) + "\n";
         };
         let (name, reason) = (row.shown_name(), row.reason.unwrap_or("-"));
@@ -94,7 +106,11 @@ impl Layout {
             Some(at) => format!("{} ({})", format::utc(at), format::duration(age(at))),
             None => "-".to_owned(),
         };
-        format!("{name:name_width$}  {id:.8}  {state:7}  {reason:10}  {since}\n")
+        let rest = match &row.activity {
+            Some(activity) => format!("{since:SINCE_WIDTH$}  {activity}"),
+            None => since,
+        };
+        format!("{name:name_width$}  {id:.8}  {state:7}  {reason:10}  {rest}\n")
     }
 }
 

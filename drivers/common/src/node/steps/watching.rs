@@ -6,7 +6,7 @@
 //! the first complete list and for each change.
 
 use tidings::NodeId;
-use tidings::presence::{Change, Member, Obstacle, PresenceId, Status, View};
+use tidings::presence::{Activity, Change, Member, Obstacle, PresenceId, Status, View};
 
 use super::Driver;
 use super::read::expect_waiting_calls;
@@ -85,6 +85,10 @@ impl<N: Driver> Watching<N> {
 
     pub fn members(&self) -> Vec<Member> {
         self.with(|view| view.members().cloned().collect())
+    }
+
+    pub fn activity(&self, id: NodeId) -> Option<Activity> {
+        self.with(|view| view.activity(id))
     }
 
     pub fn status(&self) -> Status {
