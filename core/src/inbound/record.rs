@@ -167,9 +167,12 @@ impl<L: List<Span>> Record<L> {
 
     /// The open ranges that have had no notice, and with `with_told` also the others.
     pub(crate) fn open(&self, with_told: bool) -> impl Iterator<Item = Span> + Clone {
-        let end = if with_told { u64::MAX } else { self.told_from };
+        let end = match with_told {
+            true => u64::MAX,
+            false => self.told_from.saturating_sub(1),
+        };
         (self.open.spans())
-            .map_while(move |(first, last)| (first < end).then(|| (first, last.min(end - 1))))
+            .map_while(move |(first, last)| (first <= end).then(|| (first, last.min(end))))
     }
 
     /// The open ranges beyond the one that needs no allocation.
@@ -254,7 +257,6 @@ impl<R> Records<R> {
     }
 
     /// Removes a record, and returns its extra ranges. The greatest epoch follows a leader.
-    #[cfg(feature = "alloc")]
     pub(crate) fn remove<L: List<Span>>(&mut self, epoch: u64) -> usize
     where
         R: List<Record<L>>,

@@ -1,7 +1,6 @@
 //! Retention times and exact capacities.
 
 use tidings::code::ObjectFault;
-use tidings::sim::START;
 use tidings::{ClientLimits, Intake, Sources, StationConfig, StationLimits};
 
 use super::{publish, subscribe};
@@ -182,14 +181,13 @@ fn over_half_full_no_publisher_holds_more_than_a_quarter_of_a_clients_memory() {
     let mut heard = |publisher: u64, topics: core::ops::Range<u64>| -> usize {
         for n in topics {
             let topic = format!("weather/acme/app/n{n}/measured_v1");
-            // The facts wait for a missing predecessor, so their entries cannot be evicted early.
+            // No record covers an anycast, so its entry cannot be evicted early.
             let fact = Fact {
                 topic: &topic,
-                epoch: Some(START.saturating_add(400_000).as_millis() * 1000 + n),
-                published_at: START.saturating_add(400_000),
+                one: true,
                 ..Fact::numbered(5)
             };
-            node.object(at(400_000), 0, &fact.sign(&signer(publisher)));
+            node.object(at(1), 0, &fact.sign(&signer(publisher)));
         }
         let memory = node.client.memory();
         memory.line("dedup").expect("a line").used

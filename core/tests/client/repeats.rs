@@ -89,3 +89,71 @@ fn every_hole_of_a_sequence_stays_open_in_a_fleet() {
     let late = holes().map(|seq| format!("*{seq}"));
     assert_eq!(node.words(), Vec::from_iter(late));
 }
+
+/// A node that has room for 16 open ranges, besides one for each sequence.
+fn node_with_few_ranges() -> Node {
+    let mut limits = ClientLimits::default();
+    (limits.dedup_entries, limits.order_max_buffer) = (16, 8);
+    Node::with(base_config(signer(1)).limits(limits), 1, open())
+}
+
+#[test]
+fn beyond_the_budget_the_lowest_reported_holes_count_as_had() {
+    let mut node = node_with_few_ranges();
+    (1..=41).step_by(2).for_each(|n| node.seq(at(0), 0, n));
+    node.time(at(1000));
+    assert_eq!(node.words().len(), 21 + 20);
+    (1..=41).for_each(|n| node.seq(at(1000), 0, n));
+    node.time(at(5000));
+    let words = node.words();
+    assert!((8..=17).contains(&words.len()), "{words:?}");
+    let holes = Vec::from_iter((2..=40).step_by(2).map(|seq| format!("*{seq}")));
+    assert!(holes.ends_with(&words), "{words:?}");
+}
+
+#[test]
+fn giving_up_numbers_without_a_notice_resyncs() {
+    let mut node = node_with_few_ranges();
+    node.seq(at(0), 0, 100);
+    node.time(at(1000));
+    assert_eq!(node.words(), ["100"]);
+    let mut words_after = |numbers: std::ops::RangeInclusive<u64>| {
+        numbers.step_by(2).for_each(|n| node.seq(at(1000), 0, n));
+        node.words()
+    };
+    let late = Vec::from_iter((2..=32).step_by(2).map(|seq| format!("*{seq}")));
+    assert_eq!(words_after(2..=32), late);
+    let mut words = words_after(34..=34);
+    words.sort_unstable();
+    assert_eq!(words, ["*34", "resynced"]);
+    assert_eq!(words_after(2..=34), [""; 0]);
+}
+
+#[test]
+fn a_cached_copy_leaves_no_hole_in_a_sequence_that_was_evicted() {
+    let mut limits = ClientLimits::default();
+    limits.resting_lanes = 1;
+    let mut node = Node::with(base_config(signer(1)).limits(limits), 1, open());
+    let lasting = |seq| Fact {
+        ttl_ms: Some(50 * 60_000),
+        ..Fact::numbered(seq)
+    };
+    node.fact(at(0), 0, lasting(1));
+    node.fact(at(0), 0, lasting(3));
+    node.time(at(1000));
+    assert_eq!(node.words(), ["1", "skipped 2..2", "3"]);
+    for (publisher, millis) in [(20, 11 * MINUTE), (21, 22 * MINUTE), (22, 33 * MINUTE)] {
+        node.time(at(millis));
+        for seq in 1..=2 {
+            let fact = Fact {
+                published_at: at(millis).wall,
+                ..lasting(seq)
+            };
+            node.object(at(millis), 0, &fact.sign(&signer(publisher)));
+        }
+        assert_eq!(node.words(), ["1", "2"]);
+    }
+    (2..=4).for_each(|seq| node.fact(at(45 * MINUTE), 0, lasting(seq)));
+    node.time(at(46 * MINUTE));
+    assert_eq!(node.words(), ["resynced", "2", "3", "4"]);
+}

@@ -18,6 +18,9 @@ use crate::collections::list::List;
 use crate::inbound::epoch_guess::FIRST_REAL_EPOCH;
 use crate::wire::SKEW_MS;
 
+/// A fact without an epoch can continue this many synthetic ones (WIRE.md section 6.3).
+const GUESSES: usize = 3;
+
 /// How the lane begins an epoch of which it has no record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Beginning {
@@ -78,9 +81,7 @@ impl<T, S: Slots<T>> Lane<T, S> {
             None if is_owed_from_one(epoch, date, since) => Beginning::AtOne,
             None => Beginning::Anywhere,
         };
-        if self.records.list.count() == S::Records::CAPACITY {
-            self.forget_one(vacated);
-        }
+        self.make_room(epoch, vacated);
         let mut record = Record::new(epoch);
         let (is_ordered, leader) = (self.config.mode != Mode::LatestOnly, self.records.leader);
         if beginning == Beginning::AtOne && is_ordered {
@@ -97,15 +98,27 @@ impl<T, S: Slots<T>> Lane<T, S> {
         }
     }
 
-    fn forget_one(&mut self, vacated: Option<usize>) {
-        let others = self.records.up_to(u64::MAX).map(|record| record.epoch);
-        let spare = others
-            .filter(|epoch| *epoch != self.records.leader)
-            .map(|epoch| (self.index_of(epoch), epoch))
-            .filter(|(index, _)| index.is_none() || *index == vacated);
-        if let Some((_, epoch)) = spare.min() {
-            self.records.list.delete(!epoch);
-            self.forgotten_epoch = self.forgotten_epoch.max(epoch);
+    /// Forgets a record if the storage is full, or if `epoch` is one guess too many.
+    fn make_room(&mut self, epoch: u64, vacated: Option<usize>) {
+        let guessed = || self.records.up_to(FIRST_REAL_EPOCH - 1).count();
+        let greatest = if self.records.list.count() == S::Records::CAPACITY {
+            u64::MAX
+        } else if EpochGuess::made_up(epoch) && guessed() >= GUESSES {
+            FIRST_REAL_EPOCH - 1
+        } else {
+            return;
+        };
+        let age = |it: &Record<_>| EpochGuess::made_up(it.epoch).then_some(it.until);
+        let spare = (self.records.up_to(greatest))
+            .filter(|record| record.epoch != self.records.leader)
+            .map(|record| (self.index_of(record.epoch), age(record), record.epoch))
+            .filter(|(index, ..)| index.is_none() || *index == vacated);
+        if let Some((_, age, epoch)) = spare.min() {
+            self.added_ranges -= self.records.remove(epoch) as isize;
+            // No guess leads to a forgotten synthetic epoch, so it cannot return.
+            if age.is_none() {
+                self.forgotten_epoch = self.forgotten_epoch.max(epoch);
+            }
         }
     }
 
@@ -147,9 +160,9 @@ impl<T, S: Slots<T>> Lane<T, S> {
 }
 
 impl<R> super::Records<R> {
-    /// The `(epoch, edge)` of three synthetic epochs: the leader, and then the latest ones. An
-    /// absent one is 0.
-    pub(crate) fn guesses<L: List<super::Span>>(&self) -> [(u64, Option<u64>); 3]
+    /// The `(epoch, edge)` of three synthetic epochs: the leader, and then those whose facts
+    /// expire last. An absent one is 0.
+    pub(crate) fn guesses<L: List<super::Span>>(&self) -> [(u64, Option<u64>); GUESSES]
     where
         R: List<Record<L>>,
     {
@@ -157,7 +170,13 @@ impl<R> super::Records<R> {
             .get(self.leader)
             .filter(|it| EpochGuess::made_up(it.epoch));
         let others = (self.up_to(FIRST_REAL_EPOCH - 1)).filter(|it| it.epoch != self.leader);
+        let age = |it: &Record<L>| (it.until, it.epoch);
+        let before = |later: Option<&Record<L>>| {
+            let is_earlier = |it: &&Record<L>| later.is_none_or(|later| age(it) < age(later));
+            others.clone().filter(is_earlier).max_by_key(|it| age(it))
+        };
+        let others = core::iter::successors(before(None), |later| before(Some(later)));
         let mut all = leader.into_iter().chain(others);
-        [(); 3].map(|()| all.next().map_or((0, None), |it| (it.epoch, it.edge())))
+        [(); GUESSES].map(|()| all.next().map_or((0, None), |it| (it.epoch, it.edge())))
     }
 }

@@ -85,6 +85,10 @@ impl<T, S: Slots<T>> Lane<T, S> {
         (self.records, self.clock) = (records, now);
         self.last_seen = last_seen.unwrap_or(now);
         self.takeover.leader_seen = self.last_seen;
+        if self.config.mode != Mode::LatestOnly {
+            let order = &mut self.orders[0];
+            (order.epoch, order.last_seen) = (self.records.leader, self.last_seen);
+        }
         let leader = self.records.get(self.records.leader);
         if let Some((last_seen, leader)) = last_seen.zip(leader) {
             let highest = leader.edge().unwrap_or(0);
@@ -100,11 +104,15 @@ impl<T, S: Slots<T>> Lane<T, S> {
         }
     }
 
-    /// Forgets the synthetic epochs after a restart of their publisher. With `resync`, the next one
-    /// begins with `Resynced`.
+    /// Forgets the synthetic epochs of a lane that has just woken, because their publisher has
+    /// restarted. With `resync`, the next one begins with `Resynced`.
     pub(crate) fn forget_guesses(&mut self, resync: bool) {
         while let Some(record) = self.records.list.first_from(!(FIRST_REAL_EPOCH - 1)) {
-            self.added_ranges -= self.records.remove(record.epoch) as isize;
+            let epoch = record.epoch;
+            if let Some(index) = self.index_of(epoch) {
+                self.orders[index].epoch = 0;
+            }
+            self.added_ranges -= self.records.remove(epoch) as isize;
         }
         (self.restart, self.resync) = (Default::default(), resync);
         self.duplicate_publisher = Default::default();

@@ -59,7 +59,7 @@ impl Default for LaneConfig {
 pub struct Offer {
     /// The start of the publisher's sequence in wall µs, or 0 if the publication has no epoch.
     pub epoch: u64,
-    /// The sequence number.
+    /// The sequence number, which is at least 1.
     pub seq: u64,
     /// When the publication expires.
     pub until: WallMs,

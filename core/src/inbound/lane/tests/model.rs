@@ -12,6 +12,9 @@ use crate::inbound::order::{OrderConfig, Release};
 struct Epoch {
     epoch: u64,
     last_seen: u64,
+    /// The latest expiry of its facts.
+    until: u64,
+    is_guess: bool,
     order: Order,
 }
 
@@ -28,6 +31,7 @@ pub(super) struct Model {
     epochs: Vec<Epoch>,
     /// The epochs in which facts can wait, as indices of `epochs`.
     rooms: [Option<usize>; 2],
+    leader: Option<u64>,
     made_up: u64,
     /// The latest expiry so far, and its value when the last synthetic epoch began.
     expiry: u64,
@@ -55,6 +59,7 @@ impl Model {
             config,
             epochs: Vec::new(),
             rooms: [None; 2],
+            leader: None,
             made_up: 0,
             expiry: 0,
             expiry_at_restart: 0,
@@ -100,6 +105,9 @@ impl Model {
             self.collect(at);
             result
         };
+        for known in self.epochs.iter_mut().filter(|known| known.epoch == epoch) {
+            known.until = known.until.max(offer.until.as_millis());
+        }
         if matches!(result, OfferResult::Conflict(_)) {
             self.conflict(epoch, offer.seq);
         }
@@ -211,22 +219,18 @@ impl Model {
         (!self.unconfirmed.contains(&epoch), epoch)
     }
 
-    fn leader(&self) -> Option<u64> {
-        let epochs = self.epochs.iter().map(|known| known.epoch);
-        epochs.max_by_key(|epoch| self.rank(*epoch))
-    }
-
     fn mark_outdated(&mut self) {
-        let leader = self.leader();
+        let epochs = self.epochs.iter().map(|known| known.epoch);
+        self.leader = epochs.max_by_key(|epoch| self.rank(*epoch));
         for epoch in &mut self.epochs {
-            epoch.order.outdated = Some(epoch.epoch) != leader;
+            epoch.order.outdated = Some(epoch.epoch) != self.leader;
         }
     }
 
     fn made_up(&mut self, seq: u64, until: u64, copy: bool) -> u64 {
-        let mut known = Vec::from_iter(self.epochs.iter().map(|e| (e.epoch, e.order.edge)));
-        known.retain(|known| known.0 < 1 << 32);
-        known.sort_by_key(|known| core::cmp::Reverse((Some(known.0) == self.leader(), known.0)));
+        let mut known = Vec::from_iter(self.epochs.iter().filter(|e| e.is_guess));
+        known.sort_by_key(|e| (Some(e.epoch) == self.leader, e.until, e.epoch));
+        let mut known = Vec::from_iter(known.iter().rev().map(|e| (e.epoch, e.order.edge)));
         known.truncate(if until > self.expiry { 2 } else { 3 });
         let distance = |edge: u64| edge.saturating_add(1).abs_diff(seq);
         if until <= self.expiry_at_restart {
@@ -252,6 +256,8 @@ impl Model {
         }
         if until >= self.expiry {
             self.unconfirmed.retain(|other| *other > epoch);
+        }
+        if found.is_some() {
             self.mark_outdated();
         }
         epoch
@@ -294,11 +300,15 @@ impl Model {
         if !self.rooms.contains(&Some(at)) {
             let occupant = |room: &usize| self.rooms[*room].map(|at| &self.epochs[at]);
             let room = (0..2)
-                .filter(|room| occupant(room).is_none_or(|it| Some(it.epoch) != self.leader()))
+                .filter(|room| occupant(room).is_none_or(|it| Some(it.epoch) != self.leader))
                 .min_by_key(|room| {
                     occupant(room).map(|it| (!it.order.held.is_empty(), it.last_seen, it.epoch))
                 });
-            if let Some(old) = self.rooms[room.unwrap()].replace(at) {
+            let room = room.unwrap();
+            if known.is_none() && epoch < 1 << 32 {
+                self.forget_a_guess(room);
+            }
+            if let Some(old) = self.rooms[room].replace(at) {
                 self.epochs[old].order.flush();
                 self.collect(old);
             }
@@ -308,6 +318,18 @@ impl Model {
         }
         self.epochs[at].last_seen = self.clock;
         at
+    }
+
+    /// Leaves room for a third guess. One that has no room goes first, and then that of `vacated`.
+    fn forget_a_guess(&mut self, vacated: usize) {
+        let guesses = (0..self.epochs.len()).filter(|at| self.epochs[*at].is_guess);
+        let spare = (guesses.clone())
+            .filter(|at| Some(self.epochs[*at].epoch) != self.leader)
+            .filter(|at| self.rooms[1 - vacated] != Some(*at))
+            .min_by_key(|at| (self.rooms.contains(&Some(*at)), self.epochs[*at].until, *at));
+        if let Some(at) = spare.filter(|_| guesses.count() >= 3) {
+            self.epochs[at].is_guess = false;
+        }
     }
 
     fn begin(&mut self, epoch: u64) {
@@ -323,11 +345,13 @@ impl Model {
         self.epochs.push(Epoch {
             epoch,
             last_seen: self.clock,
+            until: 0,
+            is_guess: epoch < 1 << 32,
             order,
         });
         self.mark_outdated();
         if self.epochs.len() > 1 {
-            let greater = self.leader() == Some(epoch);
+            let greater = self.leader == Some(epoch);
             self.out.push(show(LaneItem::Restarted { epoch, greater }));
         }
     }

@@ -21,7 +21,7 @@ fn waits() -> impl Strategy<Value = u64> {
 
 fn seqs() -> impl Strategy<Value = u64> {
     prop_oneof![
-        12 => 0..12_u64,
+        12 => 1..12_u64,
         4 => 10..30_u64,
         2 => 10_000..10_040_u64,
         1 => (u64::MAX - 3)..=u64::MAX,
