@@ -62,8 +62,6 @@ struct Walk<'a> {
     reader: &'a Reader,
     request: &'a Subscribe,
     arrived: BTreeSet<FactId>,
-    /// The facts that had arrived before the subscriber forgot their sequence.
-    forgotten: BTreeSet<FactId>,
     /// In `latest_only`, the last fact of each publisher and topic.
     latest: BTreeMap<(NodeId, &'a str), &'a Fact>,
     /// By the number 0 of each sequence.
@@ -97,7 +95,6 @@ impl<'a> Walk<'a> {
             reader,
             request,
             arrived: BTreeSet::new(),
-            forgotten: BTreeSet::new(),
             latest: BTreeMap::new(),
             sequences: BTreeMap::new(),
             unnamed: counts.fold(pending, u64::saturating_add),
@@ -226,9 +223,7 @@ impl<'a> Walk<'a> {
     /// Each fact of the sequence may now come once more.
     fn forget(&mut self, of: &SequenceId) {
         for known in self.checker.facts.numbered(of, 1, u64::MAX) {
-            if self.arrived.remove(&known.id) {
-                self.forgotten.insert(known.id);
-            }
+            self.arrived.remove(&known.id);
         }
         let progress = self.progress(of);
         (progress.last, progress.skipped) = (None, 0);
@@ -422,8 +417,7 @@ impl<'a> Walk<'a> {
         let mut counted = Vec::new();
         for known in self.checker.facts.numbered(&fact.of, first, last) {
             let seq = known.fact.seq;
-            // The application has a forgotten fact, so a `skipped` for it would break rule 8.
-            if self.forgotten.contains(&known.id) || self.may_pass_over(at, known) {
+            if self.may_pass_over(at, known) {
                 covered.push((seq, seq));
             } else if self.counts.may_include(&known.fact) {
                 counted.push((seq, seq));

@@ -408,7 +408,7 @@ fn a_resync_covers_no_fact_after_the_one_from_which_it_continues() {
 }
 
 #[test]
-fn after_a_resync_only_a_number_that_the_reader_has_had_is_no_hole() {
+fn after_a_resync_a_number_that_the_reader_has_had_is_a_hole_too() {
     let rules = |had: usize, is_skipped: bool| {
         let mut record = Record::kept();
         record.limit(|it| it.resting_lanes = 1);
@@ -422,7 +422,7 @@ fn after_a_resync_only_a_number_that_the_reader_has_had_is_no_hole() {
         record.get(&[&facts[3]]);
         record.rules()
     };
-    assert_eq!(rules(3, false), PASSES);
+    assert_eq!(rules(3, false), [4, 6]);
     assert_eq!(rules(3, true), [8]);
     assert_eq!(rules(2, false), [4, 6]);
 }
