@@ -449,34 +449,6 @@ def latest_only(trace):
         ((7, E2, 2), [conflict(E2, 2)], None),
         mode="latest_only",
     )
-    trace(
-        "latest_only_a_lower_epoch_takes_over",
-        ((0, E2, 1), [fact(E2, 1)], None),
-        ((1000, E1, 1), [], None),
-        ((2000, E1, 2), [], None),
-        ((3000, E1, 3), [], None),
-        ((4000, E1, 4), [], None),
-        ((9999, E1, 5), [], None),
-        ((10_000, E1, 6), [restarted(E1, False), fact(E1, 6)], None),
-        ((10_001, E1, 7), [fact(E1, 7)], None),
-        mode="latest_only",
-    )
-    trace(
-        "latest_only_the_third_fact_takes_over",
-        ((0, E2, 1), [fact(E2, 1)], None),
-        ((11_000, E1, 5), [], None),
-        ((12_000, E1, 6), [], None),
-        ((13_000, E1, 7), [restarted(E1, False), fact(E1, 7)], None),
-        mode="latest_only",
-    )
-    trace(
-        "latest_only_two_facts_are_not_enough",
-        ((0, E2, 1), [fact(E2, 1)], None),
-        ((20_000, E1, 1), [], None),
-        ((30_000, E1, 2), [], None),
-        ((40_000, E2, 2), [fact(E2, 2)], None),
-        mode="latest_only",
-    )
 
 
 def random_trace(number):

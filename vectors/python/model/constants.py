@@ -217,8 +217,6 @@ class K:
     order_join_ms = 300_000
     order_epochs = 2
     order_two_counters_ms = 60_000
-    latest_takeover_facts = 3
-    latest_takeover_ms = 10_000
     guess_jump = 10_000
     guess_restart_facts = 3
     ring_slack = 0

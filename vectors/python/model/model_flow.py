@@ -96,8 +96,6 @@ class Order:
         self.both_since = None
         self.told_two_counters = False
         self.newest = None  # latest_only: epoch, seq
-        self.newest_heard = 0
-        self.lower = None  # latest_only: epoch, how many of its facts
         self.counts = {"facts": 0, "late": 0, "skipped": 0, "superseded": 0, "conflicts": 0}
         self.out = []
 
@@ -108,7 +106,7 @@ class Order:
         elif "close" in step:
             self.close(step["close"])
         elif self.mode == "latest_only":
-            self.latest(step["offer"]["epoch"], step["offer"]["seq"], step["at_ms"])
+            self.latest(step["offer"]["epoch"], step["offer"]["seq"])
         else:
             self.offer(step["offer"]["epoch"], step["offer"]["seq"], step["at_ms"])
         deadline = self.deadline()
@@ -237,27 +235,21 @@ class Order:
 
     # `latest_only`.
 
-    def latest(self, epoch, seq, at):
+    def latest(self, epoch, seq):
         if self.newest is None:
-            return self.newer(epoch, seq, at)
+            return self.newer(epoch, seq)
         if epoch > self.newest[0]:
             self.out.append({"restarted": {"epoch": epoch, "greater": True}})
-            return self.newer(epoch, seq, at)
+            return self.newer(epoch, seq)
         if epoch == self.newest[0]:
             if seq > self.newest[1]:
-                return self.newer(epoch, seq, at)
-            self.newest_heard = at
+                return self.newer(epoch, seq)
             if seq == self.newest[1]:
                 return self.conflict(epoch, seq)
-        else:
-            self.lower = (epoch, 1 + (self.lower[1] if self.lower and self.lower[0] == epoch else 0))
-            if self.lower[1] >= K.latest_takeover_facts and at - self.newest_heard >= K.latest_takeover_ms:
-                self.out.append({"restarted": {"epoch": epoch, "greater": False}})
-                return self.newer(epoch, seq, at)
         self.counts["superseded"] += 1
 
-    def newer(self, epoch, seq, at):
-        self.newest, self.newest_heard, self.lower = (epoch, seq), at, None
+    def newer(self, epoch, seq):
+        self.newest = (epoch, seq)
         self.fact(epoch, seq, False)
 
 

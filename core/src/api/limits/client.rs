@@ -28,21 +28,24 @@ pub struct ClientLimits {
     /// recently stops waiting and reports its gaps as `Skipped`.
     pub lane_epochs: usize,
     /// Sequences that are remembered while they are silent, over all subscriptions. Default
-    /// 131,072, about 200 bytes each. A sequence is one epoch of a lane. A position holds as many,
+    /// 131,072, at most 160 bytes each. A sequence is one epoch of a lane. A position holds as many,
     /// and at least twice `recent_facts`. Readers get a `Warning` as for `lanes`.
     ///
     /// At the limit, the node evicts epochs that a later one has superseded, then runs that were
     /// brief, and then the quietest. If an evicted sequence continues, its reader gets `Resynced`.
     pub resting_lanes: usize,
     /// Publications remembered for deduplication. Default 1,048,576, at most 80 bytes each. The
-    /// table grows as needed. Readers get a `Warning` at 80 %. At the limit, entries that the lanes
-    /// have passed are evicted. If there are none, the fact is `Dropped { dedup_full }`, unless it
-    /// comes from a log and its lane can judge it by its number.
+    /// table grows as needed. Readers get a `Warning` at 80 %. At the limit, the entries of numbered
+    /// facts are evicted, because their sequences recognise a copy too. An anycast, a tally or a
+    /// fact without an epoch that finds no room is `Dropped { dedup_full }`.
     ///
     /// If publishers that batch bring more than about 3,300 facts per second, only their latest
-    /// 16,384 entries are kept once the lanes have passed them. With more than 8192 sequences, that
-    /// holds for all entries beyond an eighth of the limit. A conflict with an evicted entry counts
-    /// as a duplicate.
+    /// 16,384 entries are kept. With more than 8192 sequences, that holds for all entries beyond an
+    /// eighth of the limit. A conflict with an evicted entry counts as a duplicate.
+    ///
+    /// All sequences together also remember this many ranges of missing numbers, besides one each.
+    /// Beyond that, the lowest ranges that were reported count as delivered. If a sequence must
+    /// give up any other, its reader gets `Resynced`.
     pub dedup_entries: usize,
     /// Facts whose digests one subscription keeps, so that it can tell a conflict from a twin.
     /// Default 4096, 40 bytes each. It also remembers as many dropped publications, so that it does
@@ -207,8 +210,8 @@ impl ClientLimits {
             (1, 4096),
             (items, 384 + weight),
             // Each subscription has its own table of lanes, which may keep empty slots.
-            (self.lanes, 128),
-            (self.resting_lanes, 144),
+            (self.lanes, 320),
+            (self.resting_lanes, 320),
             // A digest and a drop.
             (self.recent_facts, 40 + 32),
             (DISCARDED_SPANS, 80 + TOPIC),
@@ -233,7 +236,8 @@ impl ClientLimits {
             (self.lanes, lane),
             (topics, 2 * TOPIC + 512),
             (self.resting_lanes, 768),
-            (self.dedup_entries, 160),
+            // An entry, and a range of missing numbers.
+            (self.dedup_entries, 160 + 64),
             (BURST_ENTRIES, 16),
             (1, self.held_bytes),
             (self.tagged_sequences(), 768),

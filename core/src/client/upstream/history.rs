@@ -2,8 +2,8 @@
 //! for, so that the application does not get old messages once from every station (WIRE.md 9.11).
 //!
 //! The client's duplicate filter does not hold publications that have expired. A subscription
-//! recognises their copies only by sequence number, and a long replay can make it forget those
-//! numbers. Only one station at a time therefore replays such publications. The others wait, and
+//! recognises their copies only by number, and a long replay can make it evict their sequences.
+//! Only one station at a time therefore replays such publications. The others wait, and
 //! then continue from the *level* of their mesh (cluster), the time up to which everything has been
 //! received. If the replaying station's link ends, a waiting one takes over. The application gets
 //! `CaughtUp` once, when every mesh that was asked has sent its history and no replay is running.

@@ -62,6 +62,7 @@ fn is_playable(entry: &Value) -> bool {
     let is_soon = |step: &Value| number(&step["at_ms"]) <= MINUTE_MS && step["commit"].is_null();
     entry["config"]["position"].is_null()
         && entry["config"]["keys"].is_null()
+        && entry["config"]["mode"].is_null()
         && list(&entry["steps"]).iter().all(is_soon)
         && BTreeSet::from_iter(events(entry).map(sequence)).len() <= MAX_EPOCHS
 }

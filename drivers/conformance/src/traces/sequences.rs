@@ -14,8 +14,8 @@ use tidings::wire::{
     Body, Draft, Event, Frame, Position, Positions, Progress, ResumeOutcome, Subscribed, Via,
 };
 use tidings::{
-    Action, Answer, Batches, Client, ClientLimits, Duration, Group, Item, KeyPeriods, Notice, Now,
-    RealmId, RunId, Start, SubscriptionId, WallMs,
+    Action, Answer, Batches, Client, ClientLimits, Duration, Group, Item, KeyPeriods, Mode, Notice,
+    Now, RealmId, RunId, Start, SubscriptionId, WallMs,
 };
 
 use crate::entry::{Fields, Result, at, ensure, key, millis, seed_of, unknown};
@@ -66,6 +66,9 @@ impl<'a> Rig<'a> {
         let mut client = peer::client(settings.limits(limits), 1, [9; 32], now)?;
         let link = Peer::answer(&mut client, now, 0, BATCH | CREDIT | HISTORY, None)?;
         let mut request = peer::lagging(realm, config.text("topic")?).committing();
+        if config["mode"] == "latest_only" {
+            request = request.mode(Mode::LatestOnly);
+        }
         if config.has("position") {
             request = request.resume_from(&config.bytes("position")?)?;
         }
