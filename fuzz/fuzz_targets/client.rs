@@ -118,7 +118,7 @@ fn client(setup: Options, promise: &mut Promise, now: Now) -> Client {
 fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'a> {
     let limits = limits(setup);
     let asked = Bounds {
-        lookups: limits.sources.max_publishers,
+        lookups: limits.sources.slots(),
         keys: limits.groups * (limits.group_pulls + 1),
         cache_ttl_ms: limits.sources.cache_ttl_ms,
         refusal_ttl_ms: limits.sources.refusal_ttl_ms,
