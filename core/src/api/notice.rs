@@ -487,7 +487,6 @@ mod tests {
     }
 
     #[test]
-    #[cfg(feature = "std")]
     fn display_includes_the_reason_and_the_window_as_dates() {
         let (unknown, from) = (WallMs::new(0), WallMs::new(1_796_040_000_000));
         let gap = |from| Notice::Gap {
@@ -516,7 +515,6 @@ mod tests {
     }
 
     #[test]
-    #[cfg(feature = "std")]
     fn display_shows_a_proof_as_dates() {
         let proof = Proof {
             publisher: NodeId::new([0xab; 32]),

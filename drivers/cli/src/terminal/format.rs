@@ -127,6 +127,17 @@ mod tests {
     }
 
     #[test]
+    fn dates_agree_with_another_calendar() {
+        const END_OF_9999: u64 = 253_402_300_799_999;
+        // The calendar repeats after 400 years. Each step is a little shorter than a day.
+        let cycle = (0..150_000).map(|step| step * 86_398_999);
+        for at in cycle.chain([END_OF_9999]) {
+            let time = std::time::UNIX_EPOCH + std::time::Duration::from_millis(at);
+            assert_eq!(utc(at), humantime::format_rfc3339_millis(time).to_string());
+        }
+    }
+
+    #[test]
     fn a_time_of_another_day_has_its_date() {
         let at = 1_796_000_000_123;
         assert_eq!(clock(at, at + 1000), "00:53:20");

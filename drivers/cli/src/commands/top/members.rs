@@ -40,7 +40,7 @@ impl Members {
         next.is_none()
     }
 
-    /// The most lag comes first, then wrong clocks, then the latest refusal, and then the most bytes.
+    /// The most lag comes first, then wrong clocks, the latest refusal, and the most bytes.
     pub(super) fn select(&self) -> Selection {
         let mut all = Vec::from_iter(self.by_place.values());
         all.sort_by_key(|row| {
