@@ -133,8 +133,8 @@ def owners(cases: Cases) -> None:
     ):
         refusal = None if is_allowed else "not_permitted"
         for verb, ask in (("publish", publish), ("subscribe", subscribe)):
-            given = ask(topic), lines(*rules_by_name), *records
-            cases.add(f"{verb}_by_name_{name}", refusal, *given, capabilities=BITS)
+            entry, by_name = f"{verb}_by_name_{name}", lines(*rules_by_name)
+            cases.add(entry, refusal, ask(topic), by_name, *records, capabilities=BITS)
     for name, refusal, asked in (
         ("below_the_name", None, subscribe("a/pump/*")),
         ("for_the_name", "not_permitted", subscribe("a/*/x")),
