@@ -127,7 +127,10 @@ impl<'a> PresenceRow<'a> {
 
     #[cfg(feature = "alloc")]
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        let state = self.absence.map_or(self.is_member.into(), |it| it as u8);
+        let state = match self.absence {
+            Some(absence) => absence as u8,
+            None => self.is_member.into(),
+        };
         out.extend(self.node.as_bytes());
         out.push(state + self.activity.map_or(0, |_| WITH_ACTIVITY));
         write_age_and_name(out, self.age_ms, self.name.unwrap_or_default());
