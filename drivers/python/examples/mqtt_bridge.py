@@ -2,6 +2,9 @@
 
 The bridge saves its filter beside NODE_TOML, so that it can unsubscribe from an earlier one. It
 exits with an error if the broker refuses the subscription.
+
+If the broker lacks MQTT 5, raise its limit on messages in flight, because the bridge can sync only
+that many at once.
 """
 
 import queue

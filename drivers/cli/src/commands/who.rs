@@ -48,8 +48,11 @@ const MAX_LOOKUPS: usize = 16;
     mut_arg("wait", |arg| arg.help("How long to wait for a station, and for its list to advance [default: 5s for a host to answer and 30s once it has, 40s for the list]")),
     after_help = "The operator's list also shows when a station last accepted a fact of each member, its last \
 refusal, and its clock if that was over a minute off when it connected. Calls and tallies are no \
-facts, and a station's restart forgets all three. The changes of --follow lack them. In JSON, they \
-are last_fact or no_fact_since, last_refusal and clock_offset_ms.\n\nExamples:\n  tidings who team --offline-for 1h\n  tidings who --config desk/node.toml --follow"
+facts, and a station's restart forgets all three. The changes of --follow lack them. The operator \
+also sees the folder's members that no station knows, as not_listed or lapsed.\n\n\
+JSON has name, id, state, reason and since, which is null for those members. The operator also gets \
+last_fact or no_fact_since, last_refusal and clock_offset_ms. Times are in Unix milliseconds. With \
+--follow, a membership that ends has the state removed.\n\nExamples:\n  tidings who team --offline-for 1h\n  tidings who --config desk/node.toml --follow"
 )]
 pub(crate) struct WhoArgs {
     /// The folder of tidings up, to ask as its operator; a member passes --config instead, and
