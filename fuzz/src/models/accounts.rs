@@ -534,7 +534,12 @@ impl Books {
                     // Guessed epochs come first, so publications without an epoch use those.
                     told.sort_unstable();
                     let was_over = sent.iter().any(|sent| self.latest > sent.until);
-                    assert!(told.len() <= sent.len() || was_over, "told twice");
+                    // "Facts that arrive twice": the fact has no epoch, and the table of recent
+                    // publications has forgotten it early.
+                    let may_repeat = sent.iter().any(|sent| sent.epoch.is_none())
+                        && self.known.len() > self.dedup_entries / 2;
+                    let is_allowed = told.len() <= sent.len() || was_over || may_repeat;
+                    assert!(is_allowed, "told twice");
                 }
                 Notice::CaughtUp => {
                     let is_owed = reader.floor.is_some() && !reader.is_caught_up;
