@@ -32,8 +32,8 @@ extend_grants = false                  # tidings up: a member needs no new grant
 slow_subscribers = "wait"              # in other realms, publishers wait for them; "skip" gives them a gap
 trust = []                             # realm keys, as "REALM=KEYID" from tidings realm create
 admit = []                             # "[REALM=]WHO" with open, members, none, node:ID or org:NAME; required beyond loopback, where other realms admit nobody
-may_publish = []                       # "FILTER=WHO", also with own; a realm with such a rule refuses all other publications
-may_subscribe = []                     # "FILTER=WHO", also with own; a realm with such a rule refuses all other subscriptions
+may_publish = []                       # "FILTER=WHO", also with own or name:NAME; a realm with such a rule refuses all other publications
+may_subscribe = []                     # "FILTER=WHO", also with own or name:NAME; a realm with such a rule refuses all other subscriptions
 presence = []                          # "[REALM=]WHO": the members that may ask who is connected; the realm's key always may
 sealed = []                            # filters under which unsealed publications are refused
 
