@@ -1,10 +1,11 @@
 //! The program of one node: its tasks publish, read, commit, follow a view, call and serve.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use tidings::call::Call;
-use tidings::{Item, NodeId, Publish, RealmId, Sources, Start};
+use tidings::{Delivery, Item, NodeId, Publish, RealmId, Sources, Start};
 use tidings_tokio::{IncomingCall, Node, NodeBuilder, NodeError, Service};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -130,6 +131,7 @@ impl Program {
         let Some(mut reader) = tolerate(read.await) else {
             return;
         };
+        let mut order = CallOrder::default();
         loop {
             let before = *switches.borrow_and_update();
             // Each change of a switch cancels the reader's wait.
@@ -137,7 +139,11 @@ impl Program {
                 biased;
                 Ok(()) = switches.changed() => switches.borrow().commits > before.commits,
                 item = reader.next(), if before.may_work() => match item.unwrap() {
-                    Some(item) => matches!(item, Item::Fact(_)) && commits == Commits::EachFact,
+                    Some(Item::Fact(fact)) => {
+                        order.check(&fact);
+                        commits == Commits::EachFact
+                    }
+                    Some(_) => false,
                     None => return,
                 },
                 else => return,
@@ -145,6 +151,26 @@ impl Program {
             if must_commit && commits != Commits::Never {
                 reader.commit().unwrap();
             }
+        }
+    }
+}
+
+/// Rule 9 as a reader sees it. The values rise with the calls, so they must rise with the numbers.
+#[derive(Default)]
+struct CallOrder(BTreeMap<(NodeId, String, Option<u64>), (u64, u32)>);
+
+impl CallOrder {
+    fn check(&mut self, fact: &Delivery) {
+        let Some(value) = fact.decode::<u32>().ok().filter(|_| !fact.anycast()) else {
+            return;
+        };
+        let sequence = (fact.publisher(), fact.topic().to_owned(), fact.epoch());
+        if let Some((seq, before)) = self.0.insert(sequence, (fact.seq(), value)) {
+            assert!(
+                seq.cmp(&fact.seq()) == before.cmp(&value),
+                "rule 9: call {value} has the number {}, and call {before} has {seq}",
+                fact.seq()
+            );
         }
     }
 }
