@@ -3,6 +3,7 @@
 
 use core::fmt;
 
+use crate::Refusal;
 use crate::code::{OutcomeCode, PublishRefusal};
 
 /// The final outcome of a publication.
@@ -43,6 +44,7 @@ impl Outcome {
             refused,
             unknown,
             reason,
+            unsent: None,
         })
     }
 
@@ -79,21 +81,38 @@ pub enum Accepted {
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NotAccepted {
-    /// The number of publications that were refused. No subscriber gets them.
+    /// The number of publications that a station has refused, or that the node could not send. No
+    /// subscriber gets them.
     pub refused: u64,
     /// The number of publications without an answer. They may have arrived.
     pub unknown: u64,
-    /// The reason for the last refusal.
+    /// The reason for the last refusal by a station.
     pub reason: Option<PublishRefusal>,
+    /// How many of the refused ones have never left the node, and why the last one has not.
+    unsent: Option<(u64, Refusal)>,
 }
 
 impl NotAccepted {
+    /// One submission that has failed before it was sent.
+    pub(crate) const fn unsent(reason: Refusal) -> Self {
+        Self {
+            refused: 1,
+            unknown: 0,
+            reason: None,
+            unsent: Some((1, reason)),
+        }
+    }
+
     /// Adds the publications that failed `later`.
     pub(crate) fn and(self, later: Self) -> Self {
         Self {
             refused: self.refused + later.refused,
             unknown: self.unknown + later.unknown,
             reason: later.reason.or(self.reason),
+            unsent: match (self.unsent, later.unsent) {
+                (Some((before, _)), Some((more, reason))) => Some((before + more, reason)),
+                (before, more) => before.or(more),
+            },
         }
     }
 }
@@ -101,15 +120,23 @@ impl NotAccepted {
 impl fmt::Display for NotAccepted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plural = |count| if count == 1 { "" } else { "s" };
-        let (refused, unknown) = (self.refused, self.unknown);
+        let unsent = self.unsent.map_or(0, |(count, _)| count);
+        let (refused, unknown) = (self.refused.saturating_sub(unsent), self.unknown);
         if let Some(reason) = self.reason {
             let (s, code) = (plural(refused), reason.explain());
             write!(f, "a station refused {refused} publication{s}: ")?;
             let means = code.means.trim_end_matches("; local only");
             write!(f, "{means} ({reason}); {}", code.advice)?;
         }
+        if let Some((_, reason)) = self.unsent {
+            let (and, s) = (if refused > 0 { ". " } else { "" }, plural(unsent));
+            write!(
+                f,
+                "{and}the node could not send {unsent} publication{s}: {reason}"
+            )?;
+        }
         if unknown > 0 {
-            let (and, s) = (if refused > 0 { ". " } else { "" }, plural(unknown));
+            let (and, s) = (if self.refused > 0 { ". " } else { "" }, plural(unknown));
             write!(
                 f,
                 "{and}{unknown} publication{s} got no answer, and may or may not have "

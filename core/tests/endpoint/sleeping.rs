@@ -177,7 +177,7 @@ fn a_sleeping_node_stores_a_commit_within_half_a_second() {
 }
 
 #[test]
-fn a_waiting_submission_and_finish_keep_the_sleeps_short() {
+fn a_waiting_submission_keeps_the_sleeps_long_and_finish_wakes_for_its_limit() {
     fn sleep(driver: &mut Driver) -> Duration {
         match driver.node.poll(driver.now) {
             Step::Wait(wait) => wait.deadline.saturating_since(driver.now.mono),
@@ -190,10 +190,10 @@ fn a_waiting_submission_and_finish_keep_the_sleeps_short() {
     // The submission waits for its epoch, which the driver does not store yet.
     driver.node.submit(driver.now, TOPIC, "open").unwrap();
     driver.exchange();
-    assert_eq!(sleep(&mut driver), 5 * SECOND);
+    assert!(sleep(&mut driver) > 5 * SECOND);
     // It then waits for the station, which gets no bytes.
     driver.store();
     driver.node.finish(driver.now);
     while driver.step() {}
-    assert!(sleep(&mut driver) <= 5 * SECOND);
+    assert!(sleep(&mut driver) <= 60 * SECOND);
 }

@@ -10,6 +10,7 @@ pub(crate) mod calls;
 pub(crate) mod distributor;
 pub(crate) mod error;
 pub(crate) mod handlers;
+pub mod line;
 pub mod requests;
 pub(crate) mod resolver;
 pub(crate) mod shared_keys;

@@ -44,9 +44,9 @@ pub(crate) async fn run(node: Node, stop: impl Future) -> Result<(), Error> {
     }
     // New callers now get `NoResponder`, so they know that their order was not placed.
     drop(service);
-    // `finish` waits for the replies that were given, but not for requests that a task still holds.
+    // `close` gives these tasks only 5 s, and their work may take longer.
     while tasks.join_next().await.is_some() {}
-    let finished = timeout(FINISH_LIMIT, node.finish()).await;
+    let finished = timeout(FINISH_LIMIT, node.close()).await;
     Ok(finished.or(Err("no station has confirmed the last replies"))??)
 }
 

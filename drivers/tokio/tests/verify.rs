@@ -48,6 +48,6 @@ async fn threads_start_when_needed_and_end_with_the_node_and_a_burst_waits_for_t
         .unwrap();
     assert_eq!(number(&fact(&mut facts).await), BURST);
     assert_eq!(verifiers(), 2);
-    reader.close().await;
+    reader.abort().await;
     assert_eq!(verifiers(), 0);
 }

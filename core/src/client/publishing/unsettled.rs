@@ -15,6 +15,7 @@
 
 use alloc::vec::Vec;
 
+use super::interest::Interest;
 use super::signing::Outgoing;
 use crate::api::action::Outcome;
 use crate::base::time::{Duration, Instant};
@@ -57,7 +58,7 @@ pub(super) struct Resend {
 /// Who learns the outcome of a publication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Audience {
-    Driver,
+    Driver(Interest),
     /// The next flush, which knows the publication by this number.
     Flush(u64),
     /// The outbox, which knows the publication by its queue and its index there.
@@ -104,7 +105,7 @@ impl Unsettled {
         Self {
             outgoing,
             publisher,
-            audience: Audience::Driver,
+            audience: Audience::Driver(Interest::Ticket),
             first_attempts: heapless::Vec::new(),
             more_attempts: Vec::new(),
             links_needed: 0,

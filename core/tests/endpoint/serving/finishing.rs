@@ -37,7 +37,7 @@ fn finish_refuses_unread_requests_and_further_services() {
 }
 
 #[test]
-fn finish_waits_for_a_reply_that_is_given_meanwhile_but_not_for_a_held_request() {
+fn finish_waits_for_a_reply_that_is_given_meanwhile_and_then_fails_a_held_request() {
     let mut site = Site::new();
     site.call(3, TIMEOUT);
     let requests = site.take_requests();
@@ -50,10 +50,8 @@ fn finish_waits_for_a_reply_that_is_given_meanwhile_but_not_for_a_held_request()
     site.bed.restore(site.pump);
     assert!(site.has_finished_within(5 * SECOND));
     assert_eq!(site.reply(&requests[2], b""), Err(CallError::Closed));
-    assert_eq!(
-        site.last_results(),
-        [Ok(()), Ok(()), Err(CallError::TimedOut)]
-    );
+    let failed = CallError::Failed("the node has closed before its handler replied".into());
+    assert_eq!(site.last_results(), [Ok(()), Ok(()), Err(failed)]);
 }
 
 #[test]

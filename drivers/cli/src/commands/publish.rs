@@ -90,6 +90,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
         has_outbox: outbox.is_some(),
         next_send: Instant::now(),
         current_line: None,
+        following_line: None,
     };
     let result = tokio::select! {
         result = sender.publish_all(&mut input) => result,
@@ -98,11 +99,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     };
     sender.in_flight.settle_all().await;
     ledger.records_read.set(input.close().await);
-    if let Some(line) = sender.current_line {
-        log(format_args!(
-            "stopped at line {line}: the input from there on was not sent"
-        ));
-    }
+    sender.log_stop();
     let synced = match outbox {
         Some(folder) => storing::finish(&node, folder, &args.node).await,
         None => Ok(()),
@@ -156,6 +153,8 @@ struct Sender<'a> {
     next_send: Instant,
     /// The line of the record that is being sent.
     current_line: Option<u64>,
+    /// The line of the next record, if that has been read.
+    following_line: Option<u64>,
 }
 
 impl Sender<'_> {
@@ -169,8 +168,10 @@ impl Sender<'_> {
             let Some(batch) = batch else { return Ok(()) };
             // With `--rate`, a record is due only when its turn comes.
             let given_at = batch.given_at.filter(|_| self.args.interval.is_none());
-            for Record { line, content } in batch.records {
+            let mut records = batch.records.into_iter().peekable();
+            while let Some(Record { line, content }) = records.next() {
                 self.current_line = line;
+                self.following_line = records.peek().and_then(|it| it.line);
                 // Signals and progress need a turn even if nothing blocks.
                 tokio::task::consume_budget().await;
                 self.publish(content, given_at).await?;
@@ -237,6 +238,23 @@ impl Sender<'_> {
         stored.map_err(Unsent::Refused)?;
         add_one(&self.ledger.published);
         Ok(())
+    }
+
+    /// Says where to continue, if the run has ended within its input.
+    fn log_stop(&self) {
+        let first_unsent = match self.in_flight.has_taken_last {
+            true => self.following_line,
+            false => self.current_line,
+        };
+        match (first_unsent, self.current_line) {
+            (Some(line), _) => log(format_args!(
+                "stopped at line {line}: the input from there on was not sent"
+            )),
+            (None, Some(line)) => log(format_args!(
+                "stopped after the record at line {line}: any further input was not sent"
+            )),
+            (None, None) => {}
+        }
     }
 
     fn handle_refusal(&self, error: &NodeError) -> Result<(), Failure> {

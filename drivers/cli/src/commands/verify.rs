@@ -173,7 +173,7 @@ fn with_node<T>(
         let node = node::start_with(settings)?;
         node::connected(&node, args).await?;
         let result = check(Some(&node));
-        node.close().await;
+        node.abort().await;
         result
     });
     // The lookup of a host name may still be running.

@@ -101,8 +101,8 @@ pub(crate) fn start_with(settings: NodeSettings) -> Result<Node, Failure> {
 
 /// Closes the node. A signal shortens the wait for its links.
 pub(crate) async fn close(node: &Node) {
-    if Shutdown::cancels(node.close()).await.is_none() {
-        tokio::time::timeout(CLOSE_AFTER_SIGNAL, node.close())
+    if Shutdown::cancels(node.abort()).await.is_none() {
+        tokio::time::timeout(CLOSE_AFTER_SIGNAL, node.abort())
             .await
             .ok();
     }

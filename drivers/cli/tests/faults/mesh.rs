@@ -334,7 +334,7 @@ fn a_position_keeps_every_hole_of_a_publisher_that_changes_its_stations() {
                 assert!(matches!(outcome, Outcome::Routed { .. }), "{outcome:?}");
             }
         }
-        node.close().await;
+        node.abort().await;
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let holes = restart_a_reader_in_a_partition(|mesh| runtime.block_on(publish(mesh)));

@@ -65,7 +65,7 @@ pub(crate) fn publish(topic: &str, stations: &[String]) {
         "published {}, refused {}, unknown {}",
         counts.published, counts.refused, counts.unknown
     );
-    node.close();
+    node.abort();
 }
 
 fn send(node: &Node, topic: &str, line: &str) -> Pending {
@@ -138,7 +138,7 @@ pub(crate) fn subscribe(filter: &str, stations: &[String]) {
     }
     let (ledger, _) = audit.close(Mode::Ordered, facts.status().as_ref(), 0);
     eprintln!("{ledger}");
-    node.close();
+    node.abort();
 }
 
 /// Formats an item like `sub --json`.

@@ -10,7 +10,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 pub use tidings::internal::node::epochs::BLOCK;
@@ -93,7 +93,7 @@ impl From<StateFileError> for EpochFileError {
 }
 
 /// An epoch file cannot be used. The message names the file and the next step.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct EpochFailure {
     pub(crate) message: String,
     #[cfg_attr(
@@ -120,6 +120,8 @@ pub struct EpochFile {
     has_blocks: bool,
     /// Present if the first publication claims the file.
     late: Option<LateClaim>,
+    /// Why the last reservation has failed, for the call that has waited for it.
+    failure: Mutex<Option<EpochFailure>>,
 }
 
 /// What the first publication does before it claims an epoch file.
@@ -165,6 +167,7 @@ impl EpochFile {
             path,
             has_blocks: false,
             late: None,
+            failure: Mutex::default(),
         })
     }
 
@@ -250,6 +253,7 @@ impl EpochFile {
             kept: Mutex::new(0),
             has_blocks: true,
             late: Some(late),
+            failure: Mutex::default(),
         }
     }
 
@@ -273,10 +277,17 @@ impl EpochFile {
     /// Claims the file if necessary, and reserves a new block for a client that has refused
     /// `epoch`. Returns the bound for `Client::epochs_kept`. `skip` is as for `claim_with`.
     pub(crate) fn reserve(&self, epoch: u64, skip: impl FnOnce(u64)) -> Result<u64, EpochFailure> {
-        self.claim_with(skip)?;
-        // A claim makes the client skip the stored epochs, which may include `epoch`.
-        let needed = epoch.max(self.kept() + 1);
-        self.keep(needed).map_err(|error| self.describe(error))
+        let reserved = self.claim_with(skip).and_then(|()| {
+            // A claim makes the client skip the stored epochs, which may include `epoch`.
+            let needed = epoch.max(self.kept() + 1);
+            self.keep(needed).map_err(|error| self.describe(error))
+        });
+        reserved.inspect_err(|failure| *self.last_failure() = Some(failure.clone()))
+    }
+
+    /// Why [`reserve`](Self::reserve) has last failed.
+    pub(crate) fn last_failure(&self) -> MutexGuard<'_, Option<EpochFailure>> {
+        self.failure.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn describe(&self, error: EpochFileError) -> EpochFailure {

@@ -161,7 +161,7 @@ fn a_subscription_resumes_from_its_checkpoint() {
         other.commit(last.as_ref().unwrap()),
         Err(Misuse::NotCommitting)
     );
-    reader.close();
+    reader.abort();
     let again = node(2, &station.address());
     let request = open("loops/commit").resume_from(&kept).unwrap();
     let mut facts = subscribe(&again, request);
@@ -187,8 +187,8 @@ fn the_last_handle_dropped_says_goodbye_and_a_closed_node_answers() {
 
     let node_two = node(3, &station.address());
     let mut facts = subscribe(&node_two, open("loops/drop"));
-    node_two.close();
-    node_two.close();
+    node_two.abort();
+    node_two.abort();
     let Some(Item::Notice(notice)) = facts.next(crate::common::TIMEOUT) else {
         panic!("the stream ends");
     };

@@ -44,7 +44,7 @@ fn meet(address: &str, runtime: &Runtime) {
             next[who][from] += 1;
         }
     }
-    runtime.block_on(there.close());
+    runtime.block_on(there.abort());
 }
 
 #[test]

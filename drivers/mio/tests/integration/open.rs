@@ -41,6 +41,27 @@ fn a_stream_beyond_every_window_arrives_in_order_and_resumes_after_its_commit() 
 }
 
 #[test]
+fn close_and_a_drop_deliver_what_was_submitted() {
+    const COUNT: u64 = 3000;
+    let station = station();
+    let node = Node::open(station.address()).unwrap();
+    let mut reader = node.read(TOPIC, Sources::Open).start().unwrap();
+    reader.set_timeout(TIMEOUT);
+    for closes in [true, false] {
+        let writer = Node::open(station.address()).unwrap();
+        (0..COUNT).for_each(|number| writer.submit(TOPIC, &number).unwrap());
+        if closes {
+            writer.close().unwrap();
+        }
+        drop(writer);
+        for number in 0..COUNT {
+            let fact = reader.next_fact().unwrap().unwrap();
+            assert_eq!(fact.decode::<u64>().unwrap(), number);
+        }
+    }
+}
+
+#[test]
 fn a_reader_times_out_and_ends_with_its_node() {
     let station = station();
     let node = Node::open(station.address()).unwrap();
@@ -66,7 +87,7 @@ fn the_facts_of_a_reader_continue_after_a_timeout_and_end_with_its_node() {
         facts.find_map(Result::ok).unwrap().decode::<u8>().unwrap(),
         1
     );
-    node.close();
+    node.abort();
     assert!(facts.next().is_none());
 }
 
@@ -83,7 +104,7 @@ fn the_requests_of_a_service_end_with_its_node() {
         let call = Call::new(realm(), server.id(), "ping", "");
         assert_eq!(caller.call(&call).unwrap(), b"pong");
     }
-    server.close();
+    server.abort();
     assert_eq!(serving.join().unwrap(), 2);
 }
 

@@ -197,16 +197,13 @@ impl Destination<Delivery> for Network {
             other => unavailable(format!("the publication's outcome is {other:?}")),
         };
         let request = Publish::raw(self.realm, &self.topic, fact.payload().to_vec());
-        match self.node.try_publish_in_turn(request).await {
+        match self.node.publish_in_turn(request).await {
             Ok(pending) => Answer::Later(Box::pin(async move { convert(pending.await) })),
-            Err(refused) => Answer::Now(match self.node.publish(refused.request).await {
-                Ok(outcome) => convert(outcome),
-                Err(refused) => match refused.reason {
-                    Refusal::BadPayload(_) | Refusal::TooLarge { .. } => {
-                        Outcome::Nack(NackReason::Failed(refused.to_string()))
-                    }
-                    _ => unavailable(refused),
-                },
+            Err(refused) => Answer::Now(match refused.reason {
+                Refusal::BadPayload(_) | Refusal::TooLarge { .. } => {
+                    Outcome::Nack(NackReason::Failed(refused.to_string()))
+                }
+                _ => unavailable(refused),
             }),
         }
     }

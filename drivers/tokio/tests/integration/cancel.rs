@@ -95,7 +95,7 @@ async fn waits_can_be_dropped_and_asked_again() {
     tokio::time::timeout(Duration::ZERO, reader.close())
         .await
         .ok();
-    reader.close().await;
+    reader.abort().await;
     assert_eq!(facts.wait_accepted(1, short).await, Err(WaitError::Ended));
     assert_eq!(reader.connected(1, short).await, Err(WaitError::Ended));
 }

@@ -37,7 +37,7 @@ async fn a_thousand_connects_and_disconnects_leave_memory_where_it_was() {
         if round % 3 == 0 {
             drop((passing, heard));
         } else {
-            passing.close().await;
+            passing.abort().await;
         }
         if round == 100 {
             links(&station, 2).await;

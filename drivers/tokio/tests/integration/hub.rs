@@ -73,7 +73,7 @@ async fn a_restart_replays_from_the_oldest_unacknowledged_fact() {
     checkpoints.push(soon(feed.next()).await.unwrap().unwrap());
     _ = writer.publish(numbered("a", 5)).await.unwrap();
     deliver(&mut feed, &mut worker).await;
-    reader.close().await;
+    reader.abort().await;
 
     for (first, checkpoint) in (1..).zip(checkpoints) {
         let reader = up(node(2, &station)).await;
@@ -85,7 +85,7 @@ async fn a_restart_replays_from_the_oldest_unacknowledged_fact() {
             }
         }
         assert_eq!(replayed, Vec::from_iter(first..=5));
-        reader.close().await;
+        reader.abort().await;
     }
 }
 
@@ -120,7 +120,7 @@ async fn every_worker_sees_the_subscriptions_notices() {
     let node = up(node(2, &station)).await;
     let (mut feed, topic) = feed(&node).await;
     let workers = [topic.join("g"), topic.join("g"), topic.subscribe()];
-    node.close().await;
+    node.abort().await;
     while soon(feed.next()).await.unwrap().is_some() {}
     for worker in workers {
         let event = worker.unwrap().try_recv().unwrap();
@@ -210,7 +210,7 @@ async fn a_fact_crosses_two_topics_and_its_publication_moves_the_position() {
     assert_eq!((number(&copy), copy.publisher()), (7, router.id()));
     let after = status(&mut routes, "routes.in", |route| route.forwarded == 1).await;
     assert_ne!(after.checkpoint, before.checkpoint);
-    router.close().await;
+    router.abort().await;
     let out = status(&mut routes, "routes.out", |route| route.notices == 1).await;
     assert!(matches!(*out.last_notice.unwrap(), Notice::Ended { .. }));
 }

@@ -184,21 +184,24 @@ fn a_loop_of_waits_that_end_at_once_lets_other_tasks_run() {
 }
 
 #[tokio::test]
-async fn finish_waits_for_neither_a_cancelled_send_nor_a_later_one() {
+async fn finish_refuses_a_later_send_and_does_not_wait_for_a_cancelled_one() {
     let builder = Node::builder(key(2)).station(&closed_address()).unwrap();
     let node = builder.resend_for(10 * TIMEOUT).start().unwrap();
     let mut earlier = Box::pin(node.send(TOPIC, &1));
-    let (mut finish, mut later) = (pin!(node.finish()), pin!(node.send(TOPIC, &2)));
+    let mut finish = pin!(node.finish());
     begin(earlier.as_mut()).await;
     assert!(
         timeout(Duration::from_millis(300), finish.as_mut())
             .await
             .is_err()
     );
-    begin(later.as_mut()).await;
+    let later = node.send(TOPIC, &2).await;
+    assert!(matches!(
+        later,
+        Err(tidings_tokio::NodeError::Refused(tidings::Refusal::Closed))
+    ));
     drop(earlier);
     timeout(TIMEOUT, finish).await.unwrap().unwrap();
-    assert!(later.await.is_err());
 }
 
 #[tokio::test(start_paused = true)]
@@ -221,6 +224,6 @@ async fn a_call_that_fails_at_once_lets_time_pass_and_on_a_closed_node_only_yiel
             node.publish(numbered(TOPIC, 1)).await.is_err()
         }))
         .await;
-        node.close().await;
+        node.abort().await;
     }
 }

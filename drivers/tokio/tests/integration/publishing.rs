@@ -146,3 +146,26 @@ async fn cancelling_a_publisher_settles_what_it_has_under_way() {
     let late = writer.publish(numbered("publisher/b", 3).by(id)).await;
     assert_eq!(late.unwrap_err().reason, Refusal::PublisherEnded);
 }
+
+#[tokio::test]
+async fn a_node_that_is_dropped_at_the_end_of_main_delivers_its_submissions() {
+    const COUNT: u64 = 3000;
+    let station = station().start().await.unwrap();
+    let reader = up(node(2, &station)).await;
+    let topic = "demo/drop";
+    let mut facts = reader.read(topic, tidings::Sources::Open).await.unwrap();
+    let builder = node(3, &station);
+    let main = std::thread::spawn(move || {
+        tokio::runtime::Runtime::new().unwrap().block_on(async {
+            let writer = Node::open(builder).await.unwrap();
+            for number in 0..COUNT {
+                writer.submit(topic, &number).await.unwrap();
+            }
+        });
+    });
+    for expected in 0..COUNT {
+        let next = tokio::time::timeout(TIMEOUT, facts.next_fact()).await;
+        assert_eq!(number(&next.unwrap().unwrap().unwrap()), expected);
+    }
+    main.join().unwrap();
+}

@@ -28,7 +28,7 @@ async fn the_stream_of_a_reader_yields_its_facts_and_ends_with_its_node() {
         node.send(TOPIC, &sent).await.unwrap();
         assert_eq!(number(&next(&mut facts).await.unwrap().unwrap()), sent);
     }
-    node.close().await;
+    node.abort().await;
     assert!(next(&mut facts).await.is_none() && next(&mut facts).await.is_none());
 }
 
@@ -61,7 +61,7 @@ async fn the_stream_of_a_service_yields_its_requests_and_ends_with_its_node() {
         });
         assert_eq!(reply.unwrap(), body.as_bytes());
     }
-    server.close().await;
+    server.abort().await;
     assert!(next(&mut requests).await.is_none());
 }
 

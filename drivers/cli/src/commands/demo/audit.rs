@@ -66,7 +66,7 @@ pub(super) async fn play() -> Result<Report, Failure> {
             _ => {}
         }
     }
-    auditor.close().await;
+    auditor.abort().await;
     station.kill().await;
     Ok(report)
 }

@@ -52,7 +52,7 @@ impl<T: Clone + Send + 'static> Reader<T> {
         // The task ends first, so that it does not record the notice of the close.
         drop(self.stop);
         let status = self.task.await.ok().flatten();
-        self.node.close().await;
+        self.node.abort().await;
         (lock(&self.record).clone(), status)
     }
 }

@@ -243,8 +243,8 @@ impl Setup {
             totals.duplicates += subscriber.duplicates();
             accounts.push(subscriber.end().await);
         }
-        self.publisher.close().await;
-        self.resender.close().await;
+        self.publisher.abort().await;
+        self.resender.abort().await;
         let stations = self.stations.into_iter();
         for station in stations.chain(restartable.map(|restartable| restartable.server)) {
             station.close().await;

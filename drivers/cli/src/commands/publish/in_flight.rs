@@ -7,7 +7,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use tidings::{Outcome, Publish};
+use tidings::{Outcome, Publish, Refused};
+use tidings_common::node::line::{Mode, Place};
+use tidings_common::node::{line_error, line_up};
 use tidings_tokio::{Node, NodeError, Pending};
 use tokio::time::{Instant, sleep};
 
@@ -48,6 +50,10 @@ pub(crate) struct InFlight<'a> {
     args: &'a NodeArgs,
     ledger: &'a Ledger,
     pending: VecDeque<Unsettled>,
+    /// The publication that waits in the node's line, and its line of the input.
+    offered: Option<(Place<'a, Node>, Option<u64>)>,
+    /// Whether the node has taken a publication whose `send` has failed or was cancelled.
+    pub(super) has_taken_last: bool,
     /// When a link was last seen to be up.
     checked_at: Instant,
     /// Whether the node has resent a publication in vain for the whole time of `--wait`.
@@ -63,41 +69,87 @@ impl<'a> InFlight<'a> {
             args,
             ledger,
             pending: VecDeque::new(),
+            offered: None,
+            has_taken_last: false,
             checked_at: Instant::now(),
             has_lapsed: false,
             unknown: None,
         }
     }
 
-    /// Publishes `request`, waiting for room, for keys and through an outage. Cancel safe.
+    /// Publishes `request`, waiting for room, for keys and through an outage. After a cancellation
+    /// or a failure, call [`settle_all`](Self::settle_all).
     pub(crate) async fn send(&mut self, request: Publish, line: Option<u64>) -> Result<(), Unsent> {
         // A lapse while the input was idle does not end the run. The outage may be long over.
         self.has_lapsed = false;
-        let mut enqueue = std::pin::pin!(self.node.enqueue(request));
-        let outcome = loop {
-            while ready(self.settle_next()) == Some(true) {}
-            if self.pending.len() >= MAX_PENDING {
-                self.settle_next().await;
+        self.catch_up().await?;
+        let mut place = line_up(self.node, request, Mode::Enqueue).map_err(Unsent::Refused)?;
+        let taken = match place.is_waiting() {
+            true => {
+                self.offered = Some((place, line));
+                self.wait_in_line().await?
             }
-            self.wait_for_link().await.map_err(Unsent::GaveUp)?;
-            if let Some(outcome) = ready(&mut enqueue) {
-                break outcome;
-            }
+            false => (&mut place).await,
+        };
+        let refused = |it: Refused<_>| line_error(self.node, Mode::Enqueue, it.reason);
+        self.add_pending(taken.map_err(refused).map_err(Unsent::Refused)?, line);
+        Ok(())
+    }
+
+    /// Records the outcomes so far, and waits until the node may have more input.
+    async fn catch_up(&mut self) -> Result<(), Unsent> {
+        while ready(self.settle_next()) == Some(true) {}
+        if self.pending.len() >= MAX_PENDING {
+            self.settle_next().await;
+        }
+        let linked = self.wait_for_link().await;
+        if linked.is_err()
+            && let Some(taken) = self.withdraw()
+        {
+            // It would otherwise wait for the whole time once more.
+            taken.outcome.cancel().ok();
+        }
+        linked.map_err(Unsent::GaveUp)
+    }
+
+    /// Watches the outcomes and the links until the offered publication has left the line.
+    async fn wait_in_line(&mut self) -> Result<Result<Option<Pending>, Refused<Publish>>, Unsent> {
+        loop {
+            let (place, _) = self.offered.as_mut().expect("`send` has offered one");
+            let oldest = self.pending.front_mut().map(|it| &mut it.outcome);
+            let settled = async { Some(oldest?.await) };
             // An outcome that makes room may be a lapse, so it is looked at first.
             tokio::select! {
                 biased;
-                true = self.settle_next() => {}
-                outcome = &mut enqueue => break outcome,
+                Some(outcome) = settled => self.settle_oldest(outcome),
+                taken = place => {
+                    self.offered = None;
+                    return Ok(taken);
+                }
                 () = sleep(MAX_CHECK_INTERVAL) => {}
             }
-        };
+            self.catch_up().await?;
+        }
+    }
+
+    /// Takes the offered publication back. If that is too late, it is returned as a pending one.
+    fn withdraw(&mut self) -> Option<&Unsettled> {
+        let (mut place, line) = self.offered.take()?;
+        if place.withdraw() {
+            return None;
+        }
+        self.add_pending(place.wait().ok()?, line);
+        self.has_taken_last = true;
+        self.pending.back()
+    }
+
+    fn add_pending(&mut self, outcome: Option<Pending>, line: Option<u64>) {
         self.pending.push_back(Unsettled {
-            outcome: outcome.map_err(Unsent::Refused)?,
+            outcome: outcome.expect("this mode has a ticket"),
             line,
             since: Instant::now(),
         });
         add_one(&self.ledger.published);
-        Ok(())
     }
 
     /// Waits through an outage.
@@ -129,6 +181,7 @@ impl<'a> InFlight<'a> {
 
     /// Waits for all outcomes, and names the lines that have none. A signal shortens the wait.
     pub(crate) async fn settle_all(&mut self) {
+        self.withdraw();
         let (node, args) = (self.node, self.args);
         let log_outages = async {
             sleep(MAX_CHECK_INTERVAL).await;
@@ -159,8 +212,15 @@ impl<'a> InFlight<'a> {
         let Some(oldest) = self.pending.front_mut() else {
             return false;
         };
-        let (outcome, line, since) = ((&mut oldest.outcome).await, oldest.line, oldest.since);
-        self.pending.pop_front();
+        let outcome = (&mut oldest.outcome).await;
+        self.settle_oldest(outcome);
+        true
+    }
+
+    fn settle_oldest(&mut self, outcome: Outcome) {
+        let Some(Unsettled { line, since, .. }) = self.pending.pop_front() else {
+            return;
+        };
         self.ledger.settle(outcome);
         let is_accepted = outcome.accepted().is_ok();
         self.has_lapsed |= !is_accepted && since.elapsed() >= node::outage_timeout(self.args);
@@ -168,7 +228,6 @@ impl<'a> InFlight<'a> {
             true => self.log_unknown(),
             false => self.add_unknown(line),
         }
-        true
     }
 
     fn add_unknown(&mut self, line: Option<u64>) {

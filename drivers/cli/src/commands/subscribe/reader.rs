@@ -123,7 +123,7 @@ impl<'a> Reader<'a> {
         self.advice.handle_closing(&node, self.args);
         // Closing makes the core report the losses that it was still counting. The wait for the
         // node's links and threads comes after the position is saved.
-        ready(node.close());
+        ready(node.abort());
         if is_stopped || self.delayed_for.is_some() {
             self.audit_waiting(status.as_ref());
         }

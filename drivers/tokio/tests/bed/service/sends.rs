@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 
-use tidings::{Accepted, Refusal};
+use tidings::Accepted;
 use tidings_tokio::testbed::{Bed, Host, Setup, Testbed};
 use tidings_tokio::{Node, NodeError};
 use tokio::time::{Duration, Instant};
@@ -42,7 +42,7 @@ async fn finish_does_not_wait_for_a_send_to_an_outbox_that_nobody_polls() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_send_that_waits_for_keys_delays_finish_only_while_somebody_polls_it() {
+async fn finish_waits_for_a_send_that_lacks_keys_even_if_nobody_polls_it() {
     for is_polled in [false, true] {
         let bed = private_bed(0);
         let host = bed.invite("pump");
@@ -50,16 +50,24 @@ async fn a_send_that_waits_for_keys_delays_finish_only_while_somebody_polls_it()
         let node = open(&bed, host).await;
         let mut send = pin!(node.send(ORDERS, &1));
         begin(send.as_mut()).await;
-        if is_polled {
-            let (sent, took) = tokio::join!(send, time_finish(&node));
-            assert!(sent.is_ok() && took > Duration::from_secs(1), "{took:?}");
+        let (sent, took) = if is_polled {
+            tokio::join!(send, time_finish(&node))
         } else {
-            assert!(time_finish(&node).await <= Duration::from_millis(500));
-            let sent = send.await;
-            let is_closed = matches!(sent, Err(NodeError::Refused(Refusal::Closed)));
-            assert!(is_closed, "{sent:?}");
-        }
+            let took = time_finish(&node).await;
+            (send.await, took)
+        };
+        assert!(sent.is_ok() && took > Duration::from_secs(1), "{took:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn finish_does_not_wait_for_a_send_that_was_cancelled() {
+    let (bed, host) = open_bed(0);
+    let node = open(&bed, host).await;
+    node.send(ORDERS, &0).await.unwrap();
+    bed.with(|bed| bed.cut(host));
+    begin(node.send(ORDERS, &1)).await;
+    assert!(time_finish(&node).await <= Duration::from_millis(500));
 }
 
 #[tokio::test(start_paused = true)]

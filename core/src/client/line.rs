@@ -1,0 +1,254 @@
+//! The one *line* in which publications wait for room, keys or a stored epoch.
+//!
+//! If each waiting call retried by itself, later calls would overtake earlier ones. So calls get
+//! numbers in their order, and the client takes their requests whenever it can, without waiting for
+//! a caller to run. Each group has a *lane*, and so have unsealed topics. The oldest call of all
+//! lanes goes first, except that a lane without keys is passed over.
+//!
+//! A call leaves the line exactly once: it is published, it fails, or its caller withdraws it. The
+//! calls for which nobody waits have a limit, beyond which a new one is refused. The others are
+//! bounded by the number of their callers.
+//!
+//! This file has the state. `coordinator/line.rs` offers the requests, and times their waits.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use crate::base::deadlines::Deadlines;
+use crate::code::UnopenedReason;
+use crate::{Duration, GroupId, Instant, Publish, Refusal, Refused, Ticket, soonest};
+
+/// Names a call. A later call has a greater number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Op(pub u64);
+
+/// The kind of a call, which says who waits for it and who learns its outcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_enums, reason = "only our own drivers use it")]
+pub enum Mode {
+    /// The caller waits for a ticket, and may then do with it what it likes.
+    Enqueue,
+    /// An endpoint's submission. It gets a ticket, but no caller waits.
+    Queue,
+    /// The caller waits for a ticket, and then for the outcome.
+    Send,
+    /// The caller waits until the client has the publication. `flush` reports the outcome.
+    Submit,
+    /// No caller waits. `flush` reports the outcome, and also a failure in the line.
+    SubmitNow,
+}
+
+impl Mode {
+    /// Whether `flush` covers the call.
+    pub fn is_flushed(self) -> bool {
+        matches!(self, Self::Submit | Self::SubmitNow)
+    }
+
+    pub(super) fn has_caller(self) -> bool {
+        !matches!(self, Self::Queue | Self::SubmitNow)
+    }
+}
+
+/// What has become of a new call.
+#[derive(Debug)]
+#[expect(clippy::exhaustive_enums, reason = "a driver must handle every case")]
+pub enum Offered {
+    /// The line keeps the submission, so its caller need not wait.
+    Kept(Op),
+    /// The client has published the request.
+    Taken(Op, Ticket),
+    /// [`LineEvent::Left`] brings the result.
+    Waiting(Op),
+}
+
+/// What [`Ready::Line`](crate::Ready::Line) announces.
+#[derive(Debug)]
+#[expect(clippy::exhaustive_enums, reason = "a driver must handle every case")]
+pub enum LineEvent {
+    /// Store this epoch, and call `epochs_kept` or `epochs_failed`.
+    Epoch(u64),
+    /// `finish` has ended, and no station has answered this many replies. Close the client.
+    Finished(u64),
+    /// A call has its result. This comes before the ticket's outcome.
+    Left(Op, Mode, Result<Ticket, Box<Refused<Publish>>>),
+    /// Warn of a stall, with its cause and its limit.
+    Stalled(Refusal, Duration),
+}
+
+/// A call in the line.
+#[derive(Debug)]
+pub(super) struct Place {
+    pub(super) op: Op,
+    pub(super) mode: Mode,
+    pub(super) request: Publish,
+    pub(super) called_at: Instant,
+    pub(super) expires_at: Option<Instant>,
+    /// Why the last request for its keys has failed.
+    pub(super) key_failure: Option<UnopenedReason>,
+    /// The number by which `flush` knows a submission.
+    pub(super) number: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Lane {
+    group: Option<GroupId>,
+    /// In the order of the calls. The boxes make it cheap to remove one from the middle.
+    places: VecDeque<Box<Place>>,
+    /// Whether its first call lacked keys when the line last ran.
+    pub(super) lacks_keys: bool,
+    /// The same for the last run that has come to this lane.
+    pub(super) lacked_keys: Option<bool>,
+    /// Whether a lack of keys has had its warning.
+    pub(super) has_warned: bool,
+    pub(super) advanced_at: Instant,
+}
+
+/// The state of the line's request for an epoch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Epoch {
+    #[default]
+    Idle,
+    Storing,
+    /// The calls that need it now must fail. A later one asks again.
+    Failed,
+}
+
+/// The calls for which nobody waits, and the bytes of their payloads.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Load {
+    pub(super) calls: usize,
+    pub(super) bytes: usize,
+}
+
+impl Load {
+    pub(super) fn is_below(self, limit: Self) -> bool {
+        self.calls < limit.calls && self.bytes < limit.bytes
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Line {
+    /// How many calls have begun.
+    count: u64,
+    /// A lane is empty only while the line runs.
+    pub(super) lanes: Vec<Lane>,
+    expiries: Deadlines<u64>,
+    pub(super) load: Load,
+    pub(super) events: VecDeque<LineEvent>,
+    pub(super) epoch: Epoch,
+    /// Whether the driver holds all calls back.
+    pub(super) is_held: bool,
+    pub(super) advanced_at: Instant,
+    /// The time of the last answer before the stall that has had its warning.
+    pub(super) warned_after: Option<Instant>,
+    /// When a wait ends, or deserves a warning.
+    pub(super) check_at: Option<Instant>,
+    /// Whether something has changed since the line last ran.
+    pub(super) is_due: bool,
+}
+
+impl Line {
+    pub(super) fn is_empty(&self) -> bool {
+        self.lanes.is_empty()
+    }
+
+    pub(super) fn next_op(&self) -> Op {
+        Op(self.count)
+    }
+
+    /// Uses up the number of a call that was not refused.
+    pub(super) fn count_call(&mut self) {
+        self.count += 1;
+    }
+
+    /// Whether a new request must let an earlier one go first. `group` names its lane.
+    #[inline]
+    pub(super) fn is_in_the_way(&self, group: impl FnOnce() -> Option<GroupId>) -> bool {
+        if self.is_empty() {
+            return self.is_held;
+        }
+        // After a change, any lane may have its keys.
+        let (group, is_unsure) = (group(), self.is_due || self.is_held);
+        is_unsure || (self.lanes.iter()).any(|lane| !lane.lacks_keys || lane.group == group)
+    }
+
+    pub(super) fn has(&self, mode: Mode) -> bool {
+        let mut places = self.lanes.iter().flat_map(|lane| &lane.places);
+        places.any(|place| place.mode == mode)
+    }
+
+    pub(super) fn push(&mut self, group: Option<GroupId>, place: Place) {
+        if let Some(at) = place.expires_at {
+            self.expiries.insert(at, place.op.0);
+            self.check_by(at);
+        }
+        if !place.mode.has_caller() {
+            self.load.calls += 1;
+            self.load.bytes += place.request.payload.len();
+        }
+        let known = self.lanes.iter().position(|lane| lane.group == group);
+        let lane = known.unwrap_or_else(|| {
+            self.is_due = true;
+            self.lanes.push(Lane {
+                group,
+                ..Lane::default()
+            });
+            self.lanes.len() - 1
+        });
+        self.lanes[lane].places.push_back(Box::new(place));
+    }
+
+    /// Takes the call that goes next out of its lane. Pass it to `put_back` or `release`.
+    pub(super) fn take_first(&mut self) -> Option<(usize, Box<Place>)> {
+        let open = (self.lanes.iter().enumerate()).filter(|(_, lane)| !lane.lacks_keys);
+        let heads = open.filter_map(|(at, lane)| Some((lane.places.front()?.op, at)));
+        let (_, lane) = heads.min()?;
+        Some((lane, self.lanes[lane].places.pop_front()?))
+    }
+
+    pub(super) fn put_back(&mut self, lane: usize, place: Box<Place>) {
+        self.lanes[lane].places.push_front(place);
+    }
+
+    /// Takes any call out of its lane. Pass it to `release`.
+    pub(super) fn take(&mut self, op: Op) -> Option<Box<Place>> {
+        self.lanes.iter_mut().find_map(|lane| {
+            let at = lane.places.binary_search_by_key(&op, |it| it.op).ok()?;
+            lane.places.remove(at)
+        })
+    }
+
+    /// Takes a call whose time to live has ended. Pass it to `release`.
+    pub(super) fn take_expired(&mut self, now: Instant) -> Option<Box<Place>> {
+        let op = self.expiries.pop_due(now)?;
+        self.take(Op(op))
+    }
+
+    /// Frees what a call has held.
+    pub(super) fn release(&mut self, place: &Place) {
+        self.expiries.cancel(place.expires_at, place.op.0);
+        if !place.mode.has_caller() {
+            self.load.calls -= 1;
+            self.load.bytes -= place.request.payload.len();
+        }
+    }
+
+    /// Forgets the timers and the lacks that the last run has found.
+    pub(super) fn begin_run(&mut self) {
+        self.check_at = None;
+        for lane in &mut self.lanes {
+            lane.lacks_keys = false;
+        }
+    }
+
+    /// Follows each removal of calls.
+    pub(super) fn tidy(&mut self) {
+        self.lanes.retain(|lane| !lane.places.is_empty());
+        self.check_at = soonest(self.check_at, self.expiries.next());
+    }
+
+    pub(super) fn check_by(&mut self, at: Instant) {
+        self.check_at = soonest(self.check_at, Some(at));
+    }
+}
