@@ -12,6 +12,15 @@ use pyo3::types::IntoPyDict;
 
 use crate::errors::TimedOut;
 
+/// What a step shares with its call in the client's line.
+#[derive(Default)]
+pub(crate) struct InLine {
+    /// Tells the call to withdraw its publication at its next poll.
+    pub(crate) is_overdue: AtomicBool,
+    /// Whether the node has taken the publication.
+    pub(crate) is_taken: AtomicBool,
+}
+
 /// What a step waits for.
 pub(crate) enum Awaited {
     /// A fact, a notice or a request.
@@ -22,10 +31,10 @@ pub(crate) enum Awaited {
     Subscription,
     /// The first list of a view of presence.
     Members,
-    /// Room or keys for a publication.
+    /// Room for a publication that the node does not have yet.
     Room,
-    /// First room, and then an outcome. The flag says whether the node has taken the publication.
-    Outcome(Arc<AtomicBool>),
+    /// The turn of a publication in the client's line, and for `send` its outcome.
+    Line(Arc<InLine>),
     /// The write lock of an outbox, and then its sync.
     Disk,
     /// The outcomes of earlier submissions.
@@ -49,12 +58,12 @@ impl Awaited {
                 false,
                 "the members did not load within the timeout; check `node.links`, and ask again",
             ),
-            Self::Outcome(is_taken) if is_taken.load(Ordering::Relaxed) => (
+            Self::Line(call) if call.is_taken.load(Ordering::Relaxed) => (
                 true,
                 "no station answered within the timeout, and the fact may still arrive; check \
                  `node.links`, and send it again only if a copy does no harm",
             ),
-            Self::Room | Self::Outcome(_) => (
+            Self::Room | Self::Line(_) => (
                 false,
                 "the node could not take the fact within the timeout, so it will not arrive; \
                  check `node.links`, and send it again",

@@ -20,7 +20,9 @@ def test_both_interfaces_take_the_same_arguments():
 
     assert parameters(aio.open) == parameters(tidings.open)
     calls = [name for name in vars(tidings.Node) if not name.startswith("_")]
-    assert calls == [name for name in vars(aio.Node) if not name.startswith("_")]
+    # Only a task can be cancelled, so only asyncio needs these two.
+    own = ("_", "room", "submit_now")
+    assert calls == [name for name in vars(aio.Node) if not name.startswith(own)]
     for name in calls:
         assert parameters(getattr(aio.Node, name)) == parameters(getattr(tidings.Node, name))
 
@@ -132,9 +134,13 @@ def test_cancellation_at_random_moments_loses_and_repeats_nothing(station):
     count, cancelled = 2000, {"submit": 0, "read": 0}
     chance = random.Random(45)
 
+    async def submit(node, number):
+        await node.room()
+        node.submit_now("demo/a", number)
+
     async def publish(node):
         for number in range(count):
-            while (await cancelled_at_random(node.submit("demo/a", number), chance)).cancelled():
+            while (await cancelled_at_random(submit(node, number), chance)).cancelled():
                 cancelled["submit"] += 1
             if number % 50 == 0:
                 await cancelled_at_random(node.flush(), chance)

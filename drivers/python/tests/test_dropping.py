@@ -67,7 +67,9 @@ def test_a_dropped_node_stays_open_for_a_request_and_its_reply(station):
     asyncio.run(main())
 
 
-def test_dropping_does_not_wait_and_logs_what_fails(server, caplog):
+def test_dropping_does_not_wait_and_logs_what_fails(server, caplog, monkeypatch):
+    # The failure would otherwise change the exit code of this process.
+    monkeypatch.setattr(tidings._exit, "_unaccepted", [])
     station = server("--may-publish demo/a=open")
     node = tidings.open(station.address)
     station.signal(signal.SIGSTOP)
@@ -93,4 +95,4 @@ def test_the_exit_hook_waits_for_a_dropped_node_and_its_report(server, script):
     child.tell()
     child.expect("waiting up to")
     station.signal(signal.SIGCONT)
-    assert child.finish().count("closing a node: a station refused 1 publication") == 1
+    assert child.finish(1).count("closing a node: a station refused 1 publication") == 1

@@ -59,15 +59,48 @@ def test_close_lets_the_sends_of_other_tasks_get_their_outcomes(relay):
     asyncio.run(main())
 
 
-def test_close_refuses_unread_requests_and_does_not_wait_for_a_held_one(node, ask):
+def test_close_refuses_unread_requests_and_fails_one_that_is_held_too_long(node, ask):
     _service, later = node.serve("demo", "p"), node.serve("demo", "later")
     unread = ask(timeout=10)
     time.sleep(0.2)
-    ask(procedure="later")
+    forgotten = ask(procedure="later")
     held = later.next(PATIENCE)
     node.close()
     assert unread.exception().reason == "no_responder"
+    assert "closed before its handler replied" in str(forgotten.exception())
     assert held.reply(b"late") is False
+
+
+def test_close_waits_for_handlers_which_may_still_send(station):
+    async def handle(node, request):
+        await asyncio.sleep(0.3)
+        await node.send("demo/a", 1)
+        request.reply(b"done")
+
+    async def main():
+        async with aio.open(station.address) as caller:
+            async with aio.open(station.address) as node:
+                service = await node.serve("demo", "p")
+                replies = asyncio.gather(*(caller.call("demo", node.id, "p") for _ in range(10)))
+                requests = [await service.next() for _ in range(10)]
+                handlers = asyncio.gather(*(handle(node, request) for request in requests))
+            await handlers
+            assert await replies == [b"done"] * 10
+
+    asyncio.run(main())
+
+
+def test_overlapping_closes_share_their_failure_and_the_earliest_deadline(server, caplog):
+    station = server()
+    node = tidings.open(station.address)
+    station.signal(signal.SIGSTOP)
+    for number in range(100):
+        node.submit("demo/a", number)
+    with ThreadPoolExecutor() as pool:
+        patient = pool.submit(node.close, 3600)
+        until(lambda: "waiting up to" in caplog.text)
+        closes = [pool.submit(node.close, 0.2), patient]
+        assert [close.exception(PATIENCE).unknown for close in closes] == [100, 100]
 
 
 def test_a_reply_outlasts_its_link(relay, ask):

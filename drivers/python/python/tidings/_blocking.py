@@ -225,9 +225,10 @@ class Node(BaseNode):
         """Flushes for up to a minute, and closes the node with its readers and services.
 
         The node stops serving at once, and the callers of requests that you have not taken get
-        "no_responder". It waits for each reply that is given before it closes, but not for a
-        request that you still hold, so answer those first. It also waits for each earlier `send`,
-        but for at most 5 s without a link, and not for one that a signal handler has interrupted.
+        "no_responder". Your handlers have 5 s to answer the requests that they hold, and may still
+        send meanwhile. The node then fails those requests, and refuses new calls. It waits for each
+        reply, and for each earlier `send`, but for at most 5 s without a link. Calls of `close`
+        that overlap get the same result, and the earliest `timeout` counts.
 
         It first drains an outbox while that makes progress, and for 2 s if it cannot. What is left
         is logged, and waits for the next run. `timeout` limits both together.

@@ -14,8 +14,8 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from typing import TypeVar
 from weakref import ref
 
-from . import _native
-from ._errors import Error
+from . import _exit, _native
+from ._errors import Error, NotAccepted
 from ._logs import forward_logs, log
 from ._native import FINISH
 from ._thread_wait import wait
@@ -48,6 +48,9 @@ class Lifetime:
     def __init__(self, node: _native.Node, handle: object) -> None:
         self._node = node
         self._handles: set[ref[object]] = {ref(handle, self._forget)}
+        # Whether the package closes the node, so that no call of the program gets the failure.
+        self._is_unattended = False
+        self._has_logged = False
         _open.add(self)
         _close_at_exit(os.getpid())
 
@@ -70,7 +73,7 @@ class Lifetime:
         try:
             yield step
         finally:
-            with _logging_failures():
+            with self._logging_failure_once():
                 self._node.abort()
             for handle in self._handles.copy():
                 if isinstance(part := handle(), _AnyPart):
@@ -79,9 +82,23 @@ class Lifetime:
             forward_logs()
 
     def close_or_log(self, timeout: Duration | None) -> None:
-        with _logging_failures(), self.closing(timeout) as step:
+        self._is_unattended = True
+        with self._logging_failure_once(), self.closing(timeout) as step:
             if step:
                 wait(step)
+
+    @contextmanager
+    def _logging_failure_once(self) -> Iterator[None]:
+        """Calls that overlap, such as the exit hook and a dropped node's, get the same failure."""
+        try:
+            yield
+        except Error as error:
+            has_logged, self._has_logged = self._has_logged, True
+            if has_logged:
+                return
+            if self._is_unattended and isinstance(error, NotAccepted):
+                _exit.count_unaccepted(error.refused + error.unknown)
+            _log_failure(error)
 
     def _forget(self, handle: ref[object]) -> None:
         self._handles.discard(handle)
@@ -120,7 +137,11 @@ def _logging_failures() -> Iterator[None]:
     try:
         yield
     except Error as error:
-        log([(logging.ERROR, "tidings", f"closing a node: {error}")])
+        _log_failure(error)
+
+
+def _log_failure(error: Error) -> None:
+    log([(logging.ERROR, "tidings", f"closing a node: {error}")])
 
 
 @functools.cache
@@ -145,3 +166,4 @@ def _close_all() -> None:
     end = time.monotonic() + _REPORT
     while _dropped and time.monotonic() < end:
         time.sleep(0.01)
+    _exit.report()

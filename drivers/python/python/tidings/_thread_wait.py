@@ -29,7 +29,7 @@ def wait(step: Step[T], timeout: Duration | None = None) -> T:
             if (limit := handler_limit(end)) is None:
                 pause = SLICE
             elif (pause := min(limit - time.monotonic(), SLICE)) <= 0:
-                raise step.timed_out()
+                return step.time_out()
             if waker is None and "gevent" in sys.modules and (waiters := hub_waiters()):
                 # The next attempt asks the node to wake the hub, and not the thread.
                 waker, sleep = waiters.waker, waiters.sleep
