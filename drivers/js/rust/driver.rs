@@ -4,18 +4,17 @@
 //! JavaScript has no threads, and TypeScript owns the sockets and timers. It passes each socket
 //! event to `handle_input`, and calls `turn` afterwards and at each deadline. A turn polls the
 //! `Endpoint` until that must wait, collects its orders for the sockets, and carries them out after
-//! unlocking. A full socket is retried after `WRITE_RETRY`. Calls such as `send` are *steps*, which
-//! TypeScript polls until they have a result.
+//! unlocking. A full socket is retried after `WRITE_RETRY`. Calls such as `flush` are *steps*,
+//! which TypeScript polls until they have a result.
 //!
-//! A publication's outcome is kept only while its `Pending` exists. If the node renews its
-//! invitations, a turn also tells the schedule of each refusal that a new one could end.
+//! `line.rs` has the calls that publish. If the node renews its invitations, a turn also tells the
+//! schedule of each refusal that a new one could end.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tidings::code::{PublishRefusal, UnopenedReason};
-use tidings::{Action, Client, Instant, Now, Outcome, Publish, Refused, Ticket};
+use tidings::{Action, Client, Instant, Now, Outcome, Ready};
 use tidings_common::internal::endpoint_settings;
 use tidings_common::node::{self as steps, Context};
 use tidings_common::requests::NodeHandle;
@@ -27,6 +26,7 @@ use tidings_tls::endpoint::{Endpoint, Reservation, Step};
 use tidings_tls::internal::Plumbing as _;
 
 use crate::bridge::Sockets;
+use crate::line::Calls;
 use crate::open_view::OpenView;
 use crate::renewal::Renewal;
 use crate::sockets::Orders;
@@ -54,8 +54,7 @@ pub(crate) struct State {
     views: Vec<OpenView>,
     /// Present if a function supplies the invitations.
     pub(crate) renewal: Option<Renewal>,
-    /// The publications for which a `Pending` exists.
-    outcomes: BTreeMap<Ticket, Option<Outcome>>,
+    pub(crate) calls: Calls,
     is_closed: bool,
 }
 
@@ -77,7 +76,7 @@ impl Driver {
             storing: None,
             views: Vec::new(),
             renewal: None,
-            outcomes: BTreeMap::new(),
+            calls: Calls::default(),
             is_closed: false,
         });
         Ok(Self(Arc::new(Shared {
@@ -134,6 +133,7 @@ impl Driver {
         if let Some(renewal) = &state.renewal {
             renewal.expect_token(host, state.endpoint.client_mut());
         }
+        state.hold_line_for_renewal();
         let now = state.corrected(host);
         input(&mut state.endpoint, now);
     }
@@ -153,10 +153,17 @@ impl State {
         renewal.map_or(host, |renewal| renewal.correction.apply(host))
     }
 
+    /// Lets publications wait for an invitation that is on its way.
+    pub(crate) fn hold_line_for_renewal(&mut self) {
+        let is_held = self.renewal.iter().any(|it| it.schedule.holds_calls());
+        self.endpoint.client_mut().hold_line(is_held);
+    }
+
     fn turn(&mut self, host: Now, orders: &mut Orders) -> Option<Instant> {
         if let Some(renewal) = &mut self.renewal {
             renewal.watch_clocks(host, self.endpoint.client_mut());
         }
+        self.hold_line_for_renewal();
         let now = self.corrected(host);
         let mut is_refused = false;
         let deadline = loop {
@@ -167,9 +174,10 @@ impl State {
                 Step::Dial(station, ..) => orders.dial(station),
                 Step::Finished => return None,
                 Step::Other(Action::Settle { ticket, outcome }) => {
-                    if let Some(awaited) = self.outcomes.get_mut(&ticket) {
-                        *awaited = Some(outcome);
-                    }
+                    self.calls.handle_settled(ticket, outcome);
+                }
+                Step::Other(Action::Ready(Ready::Line)) => {
+                    self.calls.collect(&mut self.endpoint, now);
                 }
                 Step::Wait(wait) => {
                     orders.read_only_from(wait.may_read);
@@ -220,8 +228,6 @@ impl NodeHandle for Driver {
 }
 
 impl steps::Driver for Driver {
-    type Pending = Pending;
-
     fn context(&self) -> &Context {
         &self.0.context
     }
@@ -247,33 +253,7 @@ impl steps::Driver for Driver {
         self.lock().is_closed
     }
 
-    fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
-        let now = self.now();
-        let ticket = self.lock().endpoint.try_publish(now, request)?;
-        self.lock().outcomes.insert(ticket, None);
-        let driver = self.clone();
-        Ok(Pending { driver, ticket })
-    }
-
     fn tls_faults(&self) -> TlsFaults {
         self.lock().endpoint.tls_faults()
-    }
-}
-
-/// A publication whose outcome is awaited.
-pub(crate) struct Pending {
-    driver: Driver,
-    ticket: Ticket,
-}
-
-impl Pending {
-    pub(crate) fn outcome(&self) -> Option<Outcome> {
-        *self.driver.lock().outcomes.get(&self.ticket)?
-    }
-}
-
-impl Drop for Pending {
-    fn drop(&mut self) {
-        self.driver.lock().outcomes.remove(&self.ticket);
     }
 }

@@ -21,6 +21,7 @@ mod facts;
 mod invite;
 mod key;
 mod latest;
+mod line;
 mod node;
 mod open_view;
 mod payload;

@@ -8,9 +8,8 @@
 use std::time::Duration;
 
 use js_sys::{Array, Uint8Array};
-use tidings::internal::called_at;
-use tidings::internal::node::{ReplyWait, SendWait};
-use tidings::{Accepted, Client, LinkState, Publish, Refusal, StationRef};
+use tidings::internal::node::{FinishPhase, Mode, Op};
+use tidings::{Client, LinkState, Publish, StationRef};
 use tidings_common::NodeError;
 use tidings_common::files::NodeConfig;
 use tidings_common::node::{self as steps, Driver as _, Log};
@@ -19,7 +18,7 @@ use tidings_tls::internal::Plumbing as _;
 use wasm_bindgen::prelude::*;
 
 use crate::bridge::{Sockets, warn};
-use crate::driver::{Driver, Pending, State};
+use crate::driver::{Driver, State};
 use crate::errors::Failure;
 use crate::key::Key;
 use crate::payload::Value;
@@ -96,12 +95,6 @@ impl Node {
         self.0.now().wall.as_millis() as f64
     }
 
-    /// Whether a long frame or a backlog is advancing on a link.
-    #[wasm_bindgen(js_name = isAdvancing)]
-    pub fn is_advancing(&self) -> bool {
-        tidings_common::internal::is_advancing(&self.0)
-    }
-
     /// Checks every link at once, because the network has changed.
     pub fn probe(&self) {
         self.0.with_client(Client::probe_links);
@@ -156,9 +149,8 @@ impl Node {
         links.iter().map(describe).collect()
     }
 
-    /// Encodes `value`, which with `is_encoded` has the bytes of a payload. Returns the step that
-    /// waits for room, keys and a stored epoch. Its result is the step that waits for the outcome,
-    /// or `null` for a submission.
+    /// Encodes `value`, which with `is_encoded` has the bytes of a payload. Hands it to the line,
+    /// and returns the number of the call, unless it is a submission that need not wait.
     pub fn offer(
         &self,
         topic: &str,
@@ -167,29 +159,64 @@ impl Node {
         anycast: bool,
         ttl: Option<f64>,
         is_submission: bool,
-    ) -> Result<Step, Failure> {
-        let node = self.0.clone();
+    ) -> Result<Option<f64>, Failure> {
+        let node = &self.0;
         let mut request = match value.dyn_ref::<Uint8Array>().filter(|_| is_encoded) {
             Some(cbor) => Publish::raw(node.context().realm_of(topic)?, topic, cbor.to_vec()),
-            None => steps::publication(&node, topic, &Value(value))?,
+            None => steps::publication(node, topic, &Value(value))?,
         };
         if let Some(millis) = ttl {
             request = request.ttl(duration(millis));
         }
         let request = if anycast { request.one() } else { request };
-        Ok(offer(node, request, is_submission))
+        node.line_up(
+            request,
+            if is_submission {
+                Mode::Submit
+            } else {
+                Mode::Send
+            },
+        )
     }
 
     /// Like `offer`, for the publication that clears a topic.
-    pub fn clear(&self, topic: &str) -> Result<Step, Failure> {
-        let request = steps::clearing(&self.0, topic)?;
-        Ok(offer(self.0.clone(), request, false))
+    pub fn clear(&self, topic: &str) -> Result<Option<f64>, Failure> {
+        self.0.line_up(steps::clearing(&self.0, topic)?, Mode::Send)
     }
 
-    /// Whether a publication waits for `reserveEpochs` and `epochsKept`.
+    /// Gives a call up. Returns false if that is too late, because it has its result.
+    pub fn withdraw(&self, number: f64) -> bool {
+        self.0.withdraw(Op(number as u64))
+    }
+
+    /// Three values for each call that has ended: its number, whether it has succeeded, and its
+    /// result or its error. The error is `null` if its epoch was not stored.
+    #[wasm_bindgen(js_name = takeResults)]
+    pub fn take_results(&self) -> Array {
+        self.0.take_results().into_iter().collect()
+    }
+
+    /// The submissions that have no answer yet, or whose failure no flush has reported.
+    pub fn unreported(&self) -> f64 {
+        self.0.lock_client(|client| {
+            let failed = client
+                .submissions()
+                .1
+                .map_or(0, |it| it.refused + it.unknown);
+            (client.open_submissions() as u64 + failed) as f64
+        })
+    }
+
+    /// Whether the line has asked for `reserveEpochs` since the last call. Answer with `epochsKept`
+    /// or `epochsFailed`.
     #[wasm_bindgen(js_name = wantsEpochs)]
     pub fn wants_epochs(&self) -> bool {
-        self.0.lock().endpoint.wanted_epoch().is_some()
+        std::mem::take(&mut self.0.lock().calls.wants_epochs)
+    }
+
+    #[wasm_bindgen(js_name = epochsFailed)]
+    pub fn epochs_failed(&self) {
+        self.0.lock_client(Client::epochs_failed);
     }
 
     /// Takes the content of the store's entry `name`, and returns the next one.
@@ -223,37 +250,23 @@ impl Node {
         })
     }
 
-    /// Ends the services, and refuses their unread requests.
-    #[wasm_bindgen(js_name = stopServing)]
-    pub fn stop_serving(&self) {
-        self.0
-            .with_client(|client, now| ReplyWait::new(client).poll(client, now));
+    /// Begins to finish, or brings the deadline forward.
+    #[wasm_bindgen(js_name = beginFinish)]
+    pub fn begin_finish(&self, timeout: Option<f64>) {
+        (self.0).with_client(|client, now| client.finish(now, timeout.map(duration), false));
     }
 
-    /// The step that waits until the calls of `send` `have_ended`, or the node has been without a
-    /// link for too long.
-    #[wasm_bindgen(js_name = awaitSends)]
-    pub fn await_sends(&self, have_ended: js_sys::Function) -> Step {
-        let (node, mut wait) = (self.0.clone(), SendWait::default());
-        let mut is_over = move || {
-            have_ended
-                .call0(&JsValue::NULL)
-                .is_ok_and(|it| it.is_truthy())
-                || node.poll_client(|client, now| wait.gives_up(client, now))
-        };
-        Step::new(async move {
-            until(|| is_over().then_some(())).await;
-            Ok(JsValue::NULL)
-        })
+    /// Whether handlers may still publish, although the node may be finishing.
+    #[wasm_bindgen(js_name = takesCalls)]
+    pub fn takes_calls(&self) -> bool {
+        self.0.lock_client(|client| client.finish_phase()) < Some(FinishPhase::Answers)
     }
 
-    /// The step that waits for the replies and flushes. The node then refuses further replies.
-    pub fn finish(&self, timeout: Option<f64>) -> Step {
-        let node = self.0.clone();
-        Step::new(async move {
-            until(steps::finish(&node, timeout.map(duration))).await?;
-            Ok(JsValue::NULL)
-        })
+    /// Returns `true` once only `close` is left of `beginFinish`, and throws for its failures.
+    #[wasm_bindgen(js_name = pollFinish)]
+    pub fn poll_finish(&self) -> Result<Option<bool>, Failure> {
+        let result = self.0.lock_client(Client::poll_finish).transpose();
+        Ok(result.map_err(NodeError::from)?.map(|()| true))
     }
 
     /// Settles every publication, and starts to close the links.
@@ -296,55 +309,10 @@ fn join(node: &Driver, admission: Option<Admission>) -> Result<(), NodeError> {
     Ok(())
 }
 
-/// A time to live counts from this call, although the step may first wait in line.
-fn offer(node: Driver, request: Publish, is_submission: bool) -> Step {
-    let request = called_at(request, node.now());
-    Step::new(offer_in_turn(node, request, is_submission))
-}
-
-async fn offer_in_turn(
-    node: Driver,
-    request: Publish,
-    is_submission: bool,
-) -> Result<JsValue, Failure> {
-    until(|| (!node.holds_calls()).then_some(())).await;
-    loop {
-        let request = request.clone();
-        let offered = match is_submission {
-            true => until(steps::submit(&node, request)).await.map(|()| None),
-            false => until(steps::enqueue(&node, request)).await.map(Some),
-        };
-        let Err(NodeError::Refused(Refusal::EpochNotKept { epoch })) = offered else {
-            return Ok(offered?.map_or(JsValue::NULL, |sent| outcome(node, sent).into()));
-        };
-        let now = node.now();
-        node.lock().endpoint.want_epoch(now, epoch);
-        let is_stored = || node.lock().endpoint.wanted_epoch().is_none();
-        until(|| (node.is_closed() || is_stored()).then_some(())).await;
-    }
-}
-
-/// The result is the number of subscribers, or `null` if no station has routed the publication.
-fn outcome(node: Driver, pending: Pending) -> Step {
-    Step::new(async move {
-        let mut step = steps::outcome(&node);
-        Ok(match until(|| step(pending.outcome())).await? {
-            Accepted::Routed { subscribers } => (subscribers as f64).into(),
-            _ => JsValue::NULL,
-        })
-    })
-}
-
 /// The longest time between two polls of a step, in milliseconds.
 #[wasm_bindgen(js_name = tickMs)]
 pub fn tick_ms() -> f64 {
     millis(steps::TICK)
-}
-
-/// How long `close` waits for outcomes by default, in milliseconds.
-#[wasm_bindgen(js_name = finishMs)]
-pub fn finish_ms() -> f64 {
-    millis(steps::FINISH)
 }
 
 pub(crate) fn millis(duration: Duration) -> f64 {

@@ -25,6 +25,8 @@ export class Engine {
   #requestedAt: number | undefined;
   /** The number of waiting steps. They have timeouts, which only a poll notices. */
   #steps = 0;
+  /** This runs in each turn, including the last, while the node can still be called. */
+  takeResults: (() => void) | undefined;
   /** These run after each turn. */
   readonly afterTurn: (() => void)[] = [];
 
@@ -55,9 +57,9 @@ export class Engine {
     return this.#node !== undefined;
   }
 
-  /** Whether a long frame or a backlog is advancing on a link. */
-  get isAdvancing(): boolean {
-    return this.#node?.isAdvancing() ?? false;
+  /** Why the node is no longer running. */
+  end(): TidingsError {
+    return this.#end();
   }
 
   links(): Link[] {
@@ -90,11 +92,11 @@ export class Engine {
     return result === undefined ? this.#waiters.add(attempt, signal) : result;
   }
 
-  /** Polls a step until it has a result, and frees it. `prepare` runs before each poll. */
-  async run<T>(step: native.Step, signal?: AbortSignal, prepare?: () => void): Promise<T> {
+  /** Polls a step until it has a result, and frees it. */
+  async run<T>(step: native.Step, signal?: AbortSignal): Promise<T> {
     this.#steps += 1;
     try {
-      return await this.until(() => (prepare?.(), step.poll() as T | undefined), signal);
+      return await this.until(() => step.poll() as T | undefined, signal);
     } finally {
       this.#steps -= 1;
       step.free();
@@ -115,6 +117,7 @@ export class Engine {
     try {
       if (input) deliver(node, input.station, input.event);
       wait = node.turn(this.#sockets);
+      this.takeResults?.();
     } catch (error) {
       const message = `the node has failed (${messageOf(error)}); report this, and open a new one`;
       this.#end = () => new TidingsError("internal", message, {}, error);

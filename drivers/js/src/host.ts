@@ -52,3 +52,24 @@ export function onPageEvents(listener: (event: Event) => void): () => void {
     for (const [target, name] of events) target?.removeEventListener?.(name, listener);
   };
 }
+
+/** Each returns how many facts of one node would be lost if the process ended now. */
+const counters = new Set<() => number>();
+
+/** Makes Node report the facts that `count` finds at exit, and fail. Returns the undoing. */
+export function onExit(count: () => number): () => void {
+  const process = nodeProcess();
+  if (counters.size === 0) process?.on("exit", reportAtExit);
+  if (process) counters.add(count);
+  return () => {
+    if (counters.delete(count) && counters.size === 0) process?.off("exit", reportAtExit);
+  };
+}
+
+function reportAtExit(code: number): void {
+  const [process, total] = [nodeProcess(), [...counters].reduce((sum, count) => sum + count(), 0)];
+  if (!process || total === 0) return;
+  const facts = total === 1 ? "1 fact was" : `${String(total)} facts were`;
+  console.error(`tidings: ${facts} refused or unanswered at exit; await \`close\` first`);
+  if (code === 0 && !process.exitCode) process.exitCode = 1;
+}

@@ -7,9 +7,9 @@ import { yieldTask } from "./host.js";
 import { Cbor, type Payload } from "./items.js";
 import type { StoredKey } from "./key.js";
 import { Latest, type LatestOptions } from "./latest.js";
+import { Line } from "./line.js";
 import * as native from "./native.js";
 import { Opaque } from "./opaque.js";
-import { Outbox } from "./outbox.js";
 import { Parts } from "./parts.js";
 import { encodable } from "./payload.js";
 import { Presence } from "./presence.js";
@@ -18,9 +18,6 @@ import { Service } from "./service.js";
 import type { Store } from "./store.js";
 import type { Abortable, Link } from "./types.js";
 import type { ViewOptions } from "./view.js";
-
-/** A longer timer would fire at once. */
-const MAX_TIMER_MS = 2 ** 31 - 1;
 
 export interface SendOptions extends Abortable {
   /** Delivers the publication to one reader with `worker`, and fails if there is none. */
@@ -54,12 +51,8 @@ export class Node extends Opaque implements AsyncDisposable {
   readonly #engine: Engine;
   readonly #store: Store;
   readonly #key: StoredKey | undefined;
-  readonly #outbox: Outbox;
+  readonly #line: Line;
   readonly #parts = new Parts();
-  /** The number of `send` and `clear` calls without an outcome. */
-  #sending = 0;
-  /** The calls of `submit` that have not returned. */
-  #submitting = 0;
   #closing: Promise<void> | undefined;
 
   /** @internal */
@@ -69,7 +62,7 @@ export class Node extends Opaque implements AsyncDisposable {
     this.#engine = engine;
     this.#store = store;
     this.#key = key;
-    this.#outbox = new Outbox(engine, key);
+    this.#line = new Line(engine, key);
   }
 
   /** The state of the link to each station. */
@@ -89,8 +82,8 @@ export class Node extends Opaque implements AsyncDisposable {
    * any other error, nothing was sent. An aborted call may have sent.
    */
   async send(topic: string, payload: unknown, options: SendOptions = {}): Promise<Accepted> {
-    if (this.#closing) return rejectAsClosed();
-    return this.#accepted(this.#offer(topic, payload, options, false), options.signal);
+    if (this.#refusesCalls) return rejectAsClosed();
+    return accepted(await this.#offer(topic, payload, options, false));
   }
 
   /**
@@ -99,9 +92,9 @@ export class Node extends Opaque implements AsyncDisposable {
    */
   async clear(topic: string, options: Abortable = {}): Promise<Accepted> {
     checkOptions(options, ["signal"]);
-    if (this.#closing) return rejectAsClosed();
-    const step = this.#engine.node.clear(text("the topic", topic));
-    return this.#accepted(this.#outbox.offer(step, options.signal), options.signal);
+    if (this.#refusesCalls) return rejectAsClosed();
+    const offer = () => this.#engine.node.clear(text("the topic", topic));
+    return accepted(await this.#line.enter(offer, true, options.signal));
   }
 
   /**
@@ -109,21 +102,15 @@ export class Node extends Opaque implements AsyncDisposable {
    * {@link flush} or {@link close} reports the outcomes. After an error, nothing was sent.
    */
   async submit(topic: string, payload: unknown, options: SendOptions = {}): Promise<void> {
-    if (this.#closing) return rejectAsClosed();
-    this.#submitting += 1;
-    try {
-      await this.#offer(topic, payload, options, true);
-    } finally {
-      this.#submitting -= 1;
-    }
+    if (this.#refusesCalls) return rejectAsClosed();
+    await this.#offer(topic, payload, options, true);
   }
 
   /** Waits for the outcome of everything submitted so far. Each failure is reported once. */
   async flush(options: Abortable = {}): Promise<void> {
     checkOptions(options, ["signal"]);
-    if (this.#closing) return rejectAsClosed();
-    await this.#outbox.drained(options.signal);
-    await this.#flush(options.signal);
+    if (this.#refusesCalls) return rejectAsClosed();
+    await this.#engine.run(this.#engine.node.flush(), options.signal);
   }
 
   /** Returns a reader once a station has accepted it. Nothing checks that payloads are a `T`. */
@@ -178,7 +165,7 @@ export class Node extends Opaque implements AsyncDisposable {
     options: CallOptions = {},
   ): Promise<Uint8Array> {
     checkOptions(options, ["timeout", "signal"]);
-    if (this.#closing) return rejectAsClosed();
+    if (this.#refusesCalls) return rejectAsClosed();
     const step = native.call(
       this.#engine.node,
       text("the realm", realm),
@@ -208,85 +195,59 @@ export class Node extends Opaque implements AsyncDisposable {
    * It rejects like {@link flush}, and the node is closed all the same.
    *
    * The node stops serving at once, and the callers of requests that you have not taken get
-   * `no_responder`. It waits for each reply that is given before it closes, but not for a request
-   * that you still hold. Without any link, it waits at most 5 s for an earlier {@link send}.
+   * `no_responder`. Your handlers have 5 s to answer the requests that they hold, and may still
+   * send meanwhile. The node then fails those requests, refuses new calls, and waits for each
+   * reply. Without any link, it waits at most 5 s for an earlier {@link send}. All calls of `close`
+   * get the same result, and the earliest `timeout` counts.
    */
   async close(options: CloseOptions = {}): Promise<void> {
     checkOptions(options, ["timeout"]);
     const timeout = millis("timeout", options.timeout);
-    return (this.#closing ??= this.#close(timeout));
+    if (this.#engine.isRunning) this.#engine.node.beginFinish(timeout);
+    this.#engine.wake();
+    return (this.#closing ??= this.#close());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  async #close(timeout: number | undefined): Promise<void> {
+  async #close(): Promise<void> {
     const [engine, failures] = [this.#engine, [] as unknown[]];
-    const patience = new AbortController();
-    const giveUp = () => {
-      // The default timeout lasts while a slow link is still carrying the publications.
-      if (timeout === undefined && engine.isAdvancing) timer = setTimeout(giveUp, native.tickMs());
-      else patience.abort();
-    };
-    let timer = setTimeout(giveUp, Math.min(timeout ?? native.finishMs(), MAX_TIMER_MS));
-    const note = (error: unknown) => {
-      if (error !== patience.signal.reason) failures.push(error);
-    };
-    const { signal } = patience;
-    const settle = async () => {
-      // `finish` does this too, but it must come after the publications that wait in line.
-      engine.node.stopServing();
-      const haveEnded = () => this.#sending === 0;
-      await engine.run(engine.node.awaitSends(haveEnded), signal);
-      // A `send` for which `close` has stopped waiting may still be in line.
-      if (this.#submitting > 0) await this.#outbox.drained(signal);
-      await this.#finish(timeout, signal);
-    };
-    await settle().catch(note);
-    clearTimeout(timer);
-    // This warns of the replies that are left.
-    if (signal.aborted) await this.#finish(0).catch(note);
-    // Closing settles the remaining publications as unknown, and this flush counts them.
-    const remaining = this.#flush();
-    await Promise.all([remaining.catch(note), engine.close().catch(note)]);
+    try {
+      await engine.until(() => engine.node.pollFinish());
+    } catch (error) {
+      failures.push(error);
+    }
+    this.#line.stopWatchingExit();
+    await engine.close().catch((error: unknown) => failures.push(error));
     failures.push(...(await this.#parts.close()));
     await this.#key?.close();
     if (failures.length > 0) throw failures[0];
   }
 
-  async #finish(timeout: number | undefined, signal?: AbortSignal): Promise<void> {
-    await this.#engine.run(this.#engine.node.finish(timeout), signal);
-  }
-
-  async #flush(signal?: AbortSignal): Promise<void> {
-    await this.#engine.run(this.#engine.node.flush(), signal);
-  }
-
-  async #accepted(offered: ReturnType<Outbox["offer"]>, signal?: AbortSignal): Promise<Accepted> {
-    this.#sending += 1;
-    try {
-      const outcome = (await offered) as native.Step;
-      const subscribers = await this.#engine.run<number | null>(outcome, signal);
-      return { routed: subscribers !== null, subscribers: subscribers ?? 0 };
-    } finally {
-      this.#sending -= 1;
-      if (this.#closing) this.#engine.wake();
-    }
+  /** Handlers may still make calls while a closing node waits for their replies. */
+  get #refusesCalls(): boolean {
+    return !!this.#closing && !(this.#engine.isRunning && this.#engine.node.takesCalls());
   }
 
   #offer(topic: string, payload: unknown, options: SendOptions, isSubmission: boolean) {
     checkOptions(options, ["anycast", "ttl", "signal"]);
-    const step = this.#engine.node.offer(
-      text("the topic", topic),
-      encodable(payload),
-      payload instanceof Cbor,
-      flag("anycast", options.anycast),
-      millis("ttl", options.ttl),
-      isSubmission,
-    );
-    return this.#outbox.offer(step, options.signal);
+    const offer = () =>
+      this.#engine.node.offer(
+        text("the topic", topic),
+        encodable(payload),
+        payload instanceof Cbor,
+        flag("anycast", options.anycast),
+        millis("ttl", options.ttl),
+        isSubmission,
+      );
+    return this.#line.enter(offer, !isSubmission, options.signal);
   }
+}
+
+function accepted(subscribers: number | null): Accepted {
+  return { routed: subscribers !== null, subscribers: subscribers ?? 0 };
 }
 
 /** Yields first, because a loop that repeats its call would otherwise keep `close` from ending. */

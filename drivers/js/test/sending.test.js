@@ -106,16 +106,15 @@ describe("sending", { concurrency: 4 }, () => {
     assert.deepEqual(payloads(await history(node, "demo/a")), range(2501));
   });
 
-  it("calls in line share the failure of one that has waited for keys in vain", async (t) => {
+  it("calls in line fail together with one that has waited for keys in vain", async (t) => {
     const [team, other] = [await realm(t), await station(t)];
     const invitation = { ...JSON.parse(await team.invite()), stations: [other.address] };
     const node = await opened(t, invitation, { resendFor: 3000 });
-    const calls = range(3).map((at) => node.send("demo/acme/a", at).catch((error) => error));
-    const errors = [...new Set(await Promise.all(calls))];
-    assert.deepEqual(
-      errors.map((error) => error.code),
-      ["unreachable"],
-    );
+    const codes = [];
+    const send = (at) => node.send("demo/acme/a", at).catch((error) => codes.push(error.code));
+    await Promise.race(range(3).map(send));
+    await sleep(0);
+    assert.deepEqual(codes, Array(3).fill("unreachable"));
     assert.deepEqual(await history(node, "demo/**"), []);
   });
 

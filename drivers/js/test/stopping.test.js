@@ -2,8 +2,9 @@
 
 import assert from "node:assert/strict";
 import { it } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
-import { eventually, PACKAGE, PATIENCE, range, start } from "./support/processes.js";
+import { eventually, PACKAGE, PATIENCE, range, run, start } from "./support/processes.js";
 import { distant, relay } from "./support/relay.js";
 import { opened, station } from "./support/stations.js";
 
@@ -29,8 +30,8 @@ async function unreadRequest(t) {
   const [service, later] = [await target.serve("demo", "p"), await target.serve("demo", "later")];
   const call = (name) => caller.call("demo", target.id, name).catch((error) => error.reason);
   const outcome = call("p");
-  call("later");
-  return { server, target, service, outcome, held: await later.next() };
+  const heldOutcome = call("later");
+  return { server, target, service, outcome, heldOutcome, held: await later.next() };
 }
 
 it("every reply of a distant service that stops arrives", async (t) => {
@@ -55,11 +56,50 @@ it("close lets earlier sends get their outcomes", async (t) => {
   assert.ok((await sends).every((accepted) => accepted.routed));
 });
 
-it("close refuses unread requests, and does not wait for a held one", async (t) => {
-  const { target, outcome, held } = await unreadRequest(t);
+it("close refuses unread requests, and fails one that is held too long", async (t) => {
+  const { target, outcome, heldOutcome, held } = await unreadRequest(t);
   await target.close();
   assert.equal(await outcome, "no_responder");
+  assert.equal(await heldOutcome, "failed");
   assert.equal(held.reply(held.body), false);
+});
+
+it("close waits for a handler, which may still send", async (t) => {
+  const { target, heldOutcome, held } = await unreadRequest(t);
+  const closing = target.close();
+  await sleep(300);
+  await target.send("demo/a", 1);
+  assert.equal(held.reply(Uint8Array.of(7)), true);
+  await closing;
+  assert.deepEqual(await heldOutcome, Uint8Array.of(7));
+});
+
+it("overlapping closes share their failure and the earliest deadline", async (t) => {
+  const server = await station(t);
+  const node = await opened(t, server.address);
+  server.process.child.kill("SIGSTOP");
+  for (const at of range(100)) await node.submit("demo/a", at);
+  const closes = [3_600_000, 200].map((timeout) => node.close({ timeout }));
+  const failure = { code: "not_accepted", unknown: 100 };
+  await Promise.all(closes.map((close) => assert.rejects(close, failure)));
+});
+
+it("an exit with unanswered facts prints their count, and fails", async (t) => {
+  const { address } = await station(t);
+  const exit = async (end) => {
+    const program = `
+      import { open } from "tidings";
+      const node = await open("${address}");
+      for (let at = 0; at < 1000; at++) node.submit("demo/a", at);
+      ${end}`;
+    const options = { cwd: PACKAGE };
+    const ended = run(process.execPath, ["--input-type=module", "-e", program], options);
+    const { code = 0, stderr = "" } = await ended.catch((error) => error);
+    return [code, /(\d+) facts were refused or unanswered at exit/.exec(stderr)?.[1]];
+  };
+  assert.deepEqual(await exit("process.exit(0);"), [1, "1000"]);
+  assert.deepEqual(await exit("process.exit(7);"), [7, "1000"]);
+  assert.deepEqual(await exit("await node.flush(); process.exit(0);"), [0, undefined]);
 });
 
 it("a reply outlasts its link", async (t) => {
