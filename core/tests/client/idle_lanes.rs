@@ -73,3 +73,20 @@ fn the_records_of_a_subscription_go_with_it() {
     assert_eq!(records(&node), 0);
     assert!(node.client.subscription(other).is_some());
 }
+
+#[test]
+fn a_silent_sequence_takes_at_most_160_bytes() {
+    for count in [1000, 4097, 10_000] {
+        let mut node = Node::new(1, open());
+        for publisher in 0..count {
+            let object = Fact::numbered(1).sign(&signer(1000 + publisher));
+            node.object(at(0), 0, &object);
+            node.words();
+        }
+        (1..=30).for_each(|minutes| node.time(at(minutes * 60_000)));
+        let memory = node.client.memory();
+        let line = memory.line("resting_lanes").expect("a line");
+        assert_eq!(line.used as u64, count);
+        assert!(line.bytes <= 160 * line.used, "{line:?}");
+    }
+}
