@@ -37,6 +37,8 @@ fn start(site: &Site, member: &str) -> Process {
 }
 
 fn id_of(service: &Process) -> NodeId {
+    // The service writes its line in several parts.
+    wait_until(|| service.err().ends_with('\n'));
     let log = service.err();
     let (_, rest) = log.split_once("serving as ").unwrap();
     rest.lines().next().unwrap().parse().unwrap()
