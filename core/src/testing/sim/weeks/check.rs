@@ -79,6 +79,10 @@ struct Known {
     conflicts: BTreeSet<u64>,
     /// Whether `Resynced` has announced the next fact.
     is_resynced: bool,
+    /// Whether the current run gave that notice. An earlier run may have ended before its fact.
+    is_resynced_here: bool,
+    /// The forgotten numbers that the reader has since reported as skipped, and so waits for.
+    reopened: BTreeSet<u64>,
     /// `Resynced` has said that the numbers below this one may be missing.
     resynced_below: u64,
     /// The latest facts and skips are the numbers from 1 to this one. Otherwise it is 0.
@@ -115,6 +119,7 @@ impl Reader<'_> {
                 }
                 let (known, seq) = (self.known.entry(sequence).or_default(), fact.seq());
                 let is_repeat = !known.delivered.insert(seq);
+                known.reopened.remove(&seq);
                 if core::mem::take(&mut known.is_resynced) || is_repeat {
                     // The reader has forgotten the sequence, and joins it again here.
                     (known.edge, known.resynced_below) = (0, known.resynced_below.max(seq));
@@ -143,17 +148,21 @@ impl Reader<'_> {
         match *notice {
             Notice::Skipped { first, last, .. } => {
                 known.skipped.extend(first..=last);
+                known.reopened.extend(known.forgotten.range(first..=last));
                 known.count(first, last);
             }
             Notice::Conflict { first, last, .. } if is_own => known.conflicts.extend(first..=last),
-            Notice::Resynced { .. } => known.is_resynced = true,
+            Notice::Resynced { .. } => (known.is_resynced, known.is_resynced_here) = (true, is_own),
             _ => {}
         }
     }
 
     fn check_once(&mut self, at: Instant, sequence: Sequence, number: usize, fact: &Delivery) {
         let (known, seq) = (self.known.entry(sequence).or_default(), fact.seq());
-        let is_forgotten = known.is_resynced || known.looks_new(seq) || seq < known.resynced_below;
+        let is_forgotten = known.is_resynced
+            || known.looks_new(seq)
+            || seq < known.resynced_below
+            || known.reopened.contains(&seq);
         let is_repeat =
             known.delivered.contains(&seq) || known.forgotten.contains(&seq) && seq <= known.edge;
         if is_repeat && !(is_forgotten && self.scope.may_evict(at)) {
@@ -161,7 +170,8 @@ impl Reader<'_> {
         }
         let known = &self.known[&sequence];
         // A number that is signed again can overtake the fact that the notice was for.
-        if known.is_resynced && seq == 1 && !self.scope.is_signed_again(sequence, seq) {
+        let is_announced = known.is_resynced && known.is_resynced_here;
+        if is_announced && seq == 1 && !self.scope.is_signed_again(sequence, seq) {
             self.add(
                 "cause",
                 format!("got resynced before #{number}, a first fact"),
