@@ -83,6 +83,8 @@ impl Reader {
     /// The same subscription in the next run. Only a reader of history keeps its holes open.
     pub fn resumed(&self) -> Self {
         let mut passed = self.passed.clone().unwrap_or_default();
+        // A position may pass a number that was reported as `Unopened`, sealed or not.
+        passed.extend_from_slice(&self.sealed);
         if self.floor.is_none() {
             passed.extend_from_slice(&self.skipped);
         }
