@@ -15,6 +15,7 @@ use bytes::{Buf, BytesMut};
 use tidings::code::{CloseReason, OutcomeCode};
 use tidings::crypto::Signer;
 use tidings::link::{HandshakeStep, Link, LinkSettings};
+use tidings::wire::capability::HISTORY;
 use tidings::wire::{
     Credit, CreditLimits, DEFAULT_MAX_FRAME, Event, Frame, FrameSplit, NUMBER_LIMIT, PREFIX, Phase,
     Published, Role, Run, Via, next_frame,
@@ -27,6 +28,9 @@ use crate::noise::Noise;
 use crate::rules::{Blame, broken};
 use crate::wait::{Checked, PAUSE, Timeout, wait_for};
 use crate::{diagnosis, raw, system};
+
+/// The mesh that a station with history announces.
+const MESH: [u8; 32] = [1; 32];
 
 /// The highest credit that a frame can carry.
 pub(crate) const UNLIMITED: CreditLimits = CreditLimits {
@@ -136,6 +140,9 @@ impl Connection {
         let mut settings = LinkSettings::new(key.profile(), key.public_key(), role);
         settings.allow_local = true;
         settings.max_frame = offer.max_frame;
+        // The cases reorder first facts, for which a reader need not wait at a lone kept station.
+        settings.mesh =
+            (role == Role::Station && offer.capabilities & HISTORY != 0).then_some(MESH);
         settings.capabilities =
             offer.capabilities | offer.noise.as_mut().map_or(0, Noise::capabilities);
         let (clock, nonce) = (Clock::start(), *system::seed()?);
