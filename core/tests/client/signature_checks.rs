@@ -28,10 +28,12 @@ fn a_verify_job_has_the_original_object() {
 
 #[test]
 fn of_one_fact_under_two_signatures_that_wait_for_their_answers_one_is_delivered() {
-    for last_first in [false, true] {
+    // No record recognises the copy of an anycast.
+    for (last_first, one) in [(false, false), (true, false), (false, true), (true, true)] {
         let config = base_config(signer(1)).verification(Verification::Asked);
         let mut node = Node::with(config, 1, open());
-        let object = Fact::numbered(1).sign(&*node.publisher);
+        let fact = Fact::numbered(1);
+        let object = Fact { one, ..fact }.sign(&*node.publisher);
         let twin = other_signature(&object, 1);
         node.object(at(1), 0, &object);
         node.object(at(1), 0, &twin);
