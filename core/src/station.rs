@@ -19,7 +19,7 @@
 //! | `OpenCalls` | the calls that each link has open |
 //! | `PendingAnswers` | subscriptions that wait for the peers |
 //! | `Records` | signed records, and who may use each realm and topic |
-//! | `Presence` | which members have a link, what each has last done, and the requests that wait for a change |
+//! | `Presence` | which members have a link, their activity, and requests that await a change |
 //! | `Rotation` | the anycast pointers of each topic |
 //! | `DeadLetters` | input that reached nobody |
 //! | `Reports` | diagnostics for the operator |

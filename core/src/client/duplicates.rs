@@ -210,8 +210,8 @@ impl Duplicates {
         self.dedup.expiry_by_id(&id).is_some()
     }
 
-    /// Remembers a fact that the table lacks, and sets its `copy_possible`. Returns false if nothing
-    /// would recognise a copy of it.
+    /// Remembers a fact that the table lacks, and sets its `copy_possible`. Returns false if
+    /// nothing would recognise a copy of it.
     pub(super) fn remember(
         &mut self,
         now: Now,

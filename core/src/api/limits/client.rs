@@ -28,16 +28,16 @@ pub struct ClientLimits {
     /// recently stops waiting and reports its gaps as `Skipped`.
     pub lane_epochs: usize,
     /// Sequences that are remembered while they are silent, over all subscriptions. Default
-    /// 131,072, at most 160 bytes each. A sequence is one epoch of a lane. A position holds as many,
-    /// and at least twice `recent_facts`. Readers get a `Warning` as for `lanes`.
+    /// 131,072, at most 160 bytes each. A sequence is one epoch of a lane. A position holds as
+    /// many, and at least twice `recent_facts`. Readers get a `Warning` as for `lanes`.
     ///
     /// At the limit, the node evicts epochs that a later one has superseded, then runs that were
     /// brief, and then the quietest. If an evicted sequence continues, its reader gets `Resynced`.
     pub resting_lanes: usize,
     /// Publications remembered for deduplication. Default 1,048,576, at most 80 bytes each. The
-    /// table grows as needed. Readers get a `Warning` at 80 %. At the limit, the entries of numbered
-    /// facts are evicted, because their sequences recognise a copy too. An anycast, a tally or a
-    /// fact without an epoch that finds no room is `Dropped { dedup_full }`.
+    /// table grows as needed. Readers get a `Warning` at 80 %. At the limit, the entries of
+    /// numbered facts are evicted, because their sequences recognise a copy too. An anycast, a
+    /// tally or a fact without an epoch that finds no room is `Dropped { dedup_full }`.
     ///
     /// If publishers that batch bring more than about 3,300 facts per second, only their latest
     /// 16,384 entries are kept. With more than 8192 sequences, that holds for all entries beyond an

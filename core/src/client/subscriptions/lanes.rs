@@ -42,7 +42,8 @@ use crate::{NodeId, SubscriptionId};
 /// The number of lanes that `retire_oldest` compares to find a quiet one.
 const CANDIDATES: usize = 16;
 
-/// With more lanes than this, one that has had only anycasts leaves the table as soon as it is idle.
+/// With more lanes than this, one that has had only anycasts leaves the table as soon as it is
+/// idle.
 const FEW_LANES: usize = 1024;
 
 /// The settings of a subscription that apply to its lanes.

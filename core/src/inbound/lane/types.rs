@@ -36,8 +36,8 @@ pub struct LaneConfig {
     /// The sequence numbers are not contiguous. Facts are sorted within the timeout, and gaps are
     /// not reported.
     pub sparse: bool,
-    /// An earlier lane of this publisher and topic may have been evicted. The lane then reports `Resynced` and joins in
-    /// mid-sequence.
+    /// An earlier lane of this publisher and topic may have been evicted. The lane then reports
+    /// `Resynced` and joins in mid-sequence.
     pub forgotten: bool,
 }
 

@@ -10,7 +10,7 @@
 //! | `once` | No fact is delivered twice. |
 //! | `order` | The facts of a topic arrive in the order of their storing. |
 //! | `cause` | No reader reports a loss. |
-//! | `twins` | No reader gets two signatures of a fact whose times to live overlap, which it may call a conflict. |
+//! | `twins` | No reader gets two signatures of a fact whose times to live overlap. |
 
 mod draw;
 
