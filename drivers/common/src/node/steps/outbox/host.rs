@@ -5,9 +5,8 @@
 //! takes a lock, as implemented here. An `Endpoint` is borrowed for one call, as implemented in
 //! `inline.rs`.
 
-use tidings::{Client, Now, Publish, Refused, outbox};
+use tidings::{Client, Now, Publish, Refusal, Refused, outbox};
 
-use crate::node::steps::sending::epoch_error;
 use crate::node::steps::{Context, Driver, wait};
 use crate::{ClientRef, EpochFile, NodeError, requests};
 
@@ -75,4 +74,15 @@ impl<N: Driver> Host for N {
         let epoch = requests::publish_with_epochs(self, epochs, request.clone(), attempt);
         epoch.map_err(|refused| epoch_error(self, epochs, refused.reason))
     }
+}
+
+/// Finds out why the epoch file cannot be used.
+fn epoch_error(node: &impl Driver, epochs: Option<&EpochFile>, refusal: Refusal) -> NodeError {
+    let cause = epochs.and_then(|epochs| {
+        let unwritable = || epochs.check().map_err(|error| epochs.describe(error));
+        requests::claim_late(node, epochs)
+            .and_then(|()| unwritable())
+            .err()
+    });
+    cause.map_or(NodeError::Refused(refusal), NodeError::from)
 }
