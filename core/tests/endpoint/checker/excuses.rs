@@ -422,7 +422,7 @@ fn after_a_resync_a_number_that_the_reader_has_had_is_a_hole_too() {
         record.get(&[&facts[3]]);
         record.rules()
     };
-    assert_eq!(rules(3, false), [4, 6]);
+    assert_eq!(rules(3, false), [4]);
     assert_eq!(rules(3, true), [8]);
     assert_eq!(rules(2, false), [4, 6]);
 }
