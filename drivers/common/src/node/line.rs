@@ -317,10 +317,15 @@ impl<N: LineHost> Drop for Place<'_, N> {
     }
 }
 
-struct Unpark(Thread);
+/// Wakes a parked thread.
+pub(super) struct Unpark(pub(super) Thread);
 
 impl Wake for Unpark {
     fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
         self.0.unpark();
     }
 }
