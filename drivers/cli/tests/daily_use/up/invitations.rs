@@ -29,7 +29,7 @@ fn the_list_and_the_log_name_each_member() {
             .to_owned()
     };
     let service = service.awaits(&format!("admitted eve ({})", id("eve")));
-    service.logged("admitted alice (").stops("-TERM", 0);
+    service.awaits("admitted alice (").stops("-TERM", 0);
     site.start("invite team --revoke eve").exits(3);
     site.start("invite team guest --for 8h").exits(0);
     let service = up(&site, "")
