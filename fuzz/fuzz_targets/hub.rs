@@ -2,7 +2,7 @@
 
 #![no_main]
 
-#[path = "../../drivers/hub/tests/hub/ledger.rs"]
+#[path = "../../drivers/parts/hub/tests/hub/ledger.rs"]
 mod ledger;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| ledger::check(data));

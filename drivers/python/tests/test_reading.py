@@ -113,7 +113,7 @@ def test_a_possible_loss_is_raised_and_the_iterator_goes_on(server, command):
 
 
 def test_notice_declares_every_field_of_the_json_form():
-    source = (Path(__file__).parents[2] / "json/src/notice.rs").read_text()
+    source = (Path(__file__).parents[2] / "parts/json/src/notice.rs").read_text()
     written = set(re.findall(r'object\.put(?:_hex)?\("(\w+)"', source))
     declared = {name.rstrip("_") for name in Notice.__annotations__}
     assert declared == written | {"is_loss"}

@@ -40,7 +40,7 @@ const TURNS: usize = 4;
 /// the endpoint's. They block for the disk, and start no thread. A stored fact gets no
 /// [`Step::Settled`]: the outbox keeps what a station refuses, and logs why.
 ///
-/// `drivers/common/examples/outbox_loop.rs` is a whole program.
+/// `drivers/parts/common/examples/outbox_loop.rs` is a whole program.
 pub struct Outbox {
     /// `None` once the files are closed.
     worker: Option<Worker>,

@@ -52,7 +52,7 @@ fn every_key_takes_effect() {
 
 #[test]
 fn the_manuals_example_loads() {
-    let manual = include_str!("../../../../docs/hub.md");
+    let manual = include_str!("../../../../../docs/hub.md");
     let yaml = manual
         .split("```")
         .find_map(|block| block.strip_prefix("yaml"));
