@@ -32,7 +32,7 @@ lint() {
     builds_without "$with_c" -p tidings --features tls
     builds_without "$with_c" -p tidings-tour
     if comm -23 <(crates_with_features) <(crates_with_features --workspace) | grep .; then
-        echo "cargo test compiles these again: add their features to drivers/suite/features"
+        echo "cargo test compiles these again: add their features to drivers/tests/features"
         return 1
     fi
 }
