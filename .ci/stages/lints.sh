@@ -62,7 +62,7 @@ lint_fuzz() {
 }
 
 lint_firmware() {
-    drivers/firmware/run --lint
+    drivers/embedded/firmware/run --lint
 }
 
 # Cargo unifies features across a workspace, which hides one that a library forgets to ask for. This

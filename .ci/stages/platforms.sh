@@ -36,17 +36,17 @@ device() {
 # Does the compiling for the stage `firmware`.
 image() {
     need qemu-system-arm /usr/bin/rustc
-    drivers/firmware/run --build-only
+    drivers/embedded/firmware/run --build-only
 }
 
 firmware() {
     need qemu-system-arm /usr/bin/rustc
-    drivers/firmware/run
+    drivers/embedded/firmware/run
 }
 
 firmware_tls() {
     need faketime qemu-system-arm /usr/bin/rustc
-    drivers/firmware/run --tls
+    drivers/embedded/firmware/run --tls
 }
 
 wasm() {

@@ -33,7 +33,7 @@
 //! # Ok::<(), Box<dyn core::error::Error>>(())
 //! ```
 //!
-//! `drivers/firmware` is a complete driver. `docs/embedding.md` lists the differences from
+//! `drivers/embedded/firmware` is a complete driver. `docs/embedding.md` lists the differences from
 //! `Client`.
 //!
 //! # Behaviour at the limits

@@ -25,7 +25,7 @@
 //! }
 //! ```
 //!
-//! The repository has a whole task for embassy in `drivers/firmware/examples/embassy.rs`.
+//! The repository has a whole task for embassy in `drivers/embedded/firmware/examples/embassy.rs`.
 //!
 //! The feature `store` adds the module `store`, which keeps the outbox of an `Endpoint` in NOR
 //! flash. Without that feature and `tls`, the crate needs no allocator.

@@ -14,7 +14,7 @@
 //! 5. Once [`Session::is_closed`], write its last output for at most a second. Then end the
 //!    transport and call [`Node::handle_disconnected`].
 //!
-//! Sleep only if no step has done anything. `drivers/firmware` is a complete driver.
+//! Sleep only if no step has done anything. `drivers/embedded/firmware` is a complete driver.
 //!
 //! [`Event::Dial`]: crate::embedded::Event::Dial
 //! [`Event::Close`]: crate::embedded::Event::Close

@@ -13,7 +13,7 @@ import sys
 from collections import Counter
 from pathlib import Path
 
-CORE = Path(__file__).resolve().parents[2] / "core/src"
+CORE = Path(__file__).resolve().parents[3] / "core/src"
 # A Thumb instruction has two or four bytes.
 STEP = 2
 CONSTANTS = "Constants"
@@ -23,7 +23,7 @@ STANDARD = r"/library/(core|alloc|compiler-builtins)/|^\?\?"
 # The first pattern that matches a file's path names its row.
 ROWS = {
     STANDARD: "`core` and `alloc`, mostly instances for the types of `tidings`",
-    r"/drivers/firmware/|/cortex-m|/embedded-alloc|/linked_list_alloc": "The example itself",
+    r"/embedded/firmware/|/cortex-m|/embedded-alloc|/linked_list_alloc": "The example itself",
     r"/rustls|/core/src/node/tls": "TLS, without its cryptography",
     r"/core/src/base/": "Collections, time, topics and codes",
     r"/core/src/wire": "Frames and their encoding",
@@ -75,7 +75,7 @@ def measure(image: Path, symbols: list[str]) -> Counter[str]:
     """Returns the bytes of each source file."""
     sections = [line.split() for line in run("size", "-A", image).splitlines()]
     if not any(section[:1] == [".debug_line"] for section in sections):
-        sys.exit(f"{image} has no line tables: build it with drivers/firmware/run --tls")
+        sys.exit(f"{image} has no line tables: build it with `run --tls` in this folder")
     length, start = next(map(int, it[1:]) for it in sections if it[:1] == [".text"])
     addresses = set(range(start, start + length, STEP))
     for symbol in symbols:

@@ -2,7 +2,7 @@
 //! exchange facts (messages) through one station, and each must arrive once and in order.
 //!
 //! A fifth node sends sealed (encrypted) facts to the firmware. The firmware's line is cut for the
-//! second of three rounds. `drivers/firmware/run` starts this program.
+//! second of three rounds. `drivers/embedded/firmware/run` starts this program.
 //!
 //! With `--tls` in place of the C example, the station listens on `tls://`, and no C node takes
 //! part. With `--member` or `--sensor`, it runs the test in the file of that name instead.
