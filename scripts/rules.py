@@ -16,7 +16,7 @@ from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
-LIVE = ROOT / "drivers/conformance/live"
+LIVE = ROOT / "vectors/conformance/live"
 REVIEWED = LIVE / "reviewed.json"
 # The sections of a node's profiles. The tables of section 10 generate `codes.json` themselves.
 SECTIONS = r"[1-9]|3\.\d|6\.[3-7]|8\.\d|9\.(?:[1-58]|10|11)"
@@ -83,7 +83,7 @@ def check_cases(rules: list[Rule], cases: dict[str, list[str]]) -> Iterator[str]
             if sum(f"**`{name}`**" in rule.cases for rule in own) != 1:
                 yield f"the {profile} case {name} must be bold in exactly one rule"
             if name not in described:
-                yield f"the {profile} case {name} is missing in drivers/conformance/README.md"
+                yield f"the {profile} case {name} is missing in vectors/conformance/README.md"
 
 
 def check_source(rules: list[Rule]) -> Iterator[str]:

@@ -51,7 +51,7 @@ firmware_tls() {
 
 wasm() {
     need node /usr/bin/rustc
-    drivers/conformance/wasm/run
+    vectors/conformance/wasm/run
 }
 
 conformance() {

@@ -5,12 +5,12 @@ mod outcomes;
 mod tampering;
 mod vectors;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde_json::Value;
 
 fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../vectors")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
 fn path(family: &str) -> PathBuf {

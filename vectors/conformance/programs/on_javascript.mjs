@@ -2,7 +2,7 @@
 // Usage: on_javascript.mjs subscriber|history|publisher ADDRESS
 
 import { createInterface } from "node:readline";
-import { open } from "../../js/dist/index.js";
+import { open } from "../../../drivers/js/dist/index.js";
 
 const [profile, address] = process.argv.slice(2);
 const node = await open(address);
