@@ -82,7 +82,7 @@ def check_backup(writer: Path, reader: Path) -> None:
         backup.output()
         backup.wait_for(f"downloaded {len(LINES)} publications and 0 gaps")
         up.stop()
-        expect_format(scene, "copy/data", 2)
+        expect_format(scene, "copy/data", 2 if writer == RELEASED else 3)
         if len(json.loads(scene.read("copy/streams.json"))) != 1:
             raise Failure("the backup lacks the bookmark of its stream")
 

@@ -24,7 +24,7 @@ UP = "up team --group demo/acme --listen tls://127.0.0.1:PORT"
 
 
 def file_checks() -> Iterator[Check]:
-    # A station leaves format 3 if it cannot close its log.
+    # A released station that closes its log leaves format 2.
     for name, end, version in [("stopped", Process.stop, 2), ("killed", Process.kill, 3)]:
         yield f"log format {version} of a {name} station", partial(check_log, end, version)
         yield f"both versions append to a {name} station's log", partial(check_packs, end, version)
@@ -78,7 +78,7 @@ def check_packs(end: Callable[[Process], None], version: int) -> None:
             last = scene.start(binary, f"sub demo/* --from open --last --until-now {station.flag}")
             last.expect(stdout=LINES[-1])
             end(station)
-            expect_format(scene, "data", version)
+            expect_format(scene, "data", version if binary == RELEASED else 3)
 
         rows = query(scene, "data", "SELECT count(*) FROM entries")
         # Unless all three runs have written packs, one of them alone has this many rows.

@@ -240,7 +240,9 @@ fn a_station_that_never_answers_is_named() {
     let site = Site::new();
     let _held = LogStore::open(&site.folder.join("data"), RealmId::of_name("demo")).unwrap();
     let backup = site.start("data backup data copy").exits(2);
-    backup.logged("has not answered").logged("0.1.2");
+    backup
+        .logged("has not answered")
+        .logged("stop it for the backup");
     assert!(!has_leftovers(&site) && !site.folder.join("copy").exists());
 }
 

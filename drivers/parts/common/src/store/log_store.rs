@@ -90,8 +90,7 @@
 //! # Earlier versions
 //!
 //! Version 2 has no journal, and version 1 has no packs either. The first commit that appends to
-//! such a file also raises its version, in the same transaction. No existing row is rewritten. A
-//! store that closes empties its journal, and returns to version 2.
+//! such a file also raises its version, in the same transaction. No existing row is rewritten.
 //!
 //! # Damage
 //!
@@ -419,15 +418,14 @@ impl Log {
         Ok(changes)
     }
 
-    /// Empties the journal, so that the next start has nothing to apply, and earlier releases can
-    /// open the file.
+    /// Empties the journal, so that the next start has nothing to apply.
     fn close(&mut self, rows: &Rows) -> rusqlite::Result<()> {
         if self.is_broken {
             return Ok(());
         }
         let mut last_values = self.take_last_values(rows)?;
         // Each step leaves fewer changed buckets in memory, even if damage stops their writes.
-        while self.disk.meta.has_journal() || self.disk.format == file::OPEN_FORMAT {
+        while self.disk.meta.has_journal() {
             self.disk = Plan::closing(self.disk, &mut last_values).write(rows)?;
         }
         Ok(())

@@ -98,7 +98,7 @@ impl<'a> Request<'a> {
             match (copied, changed.elapsed()) {
                 (None, waited) if waited > ANSWER_TIMEOUT => {
                     return Err(DataError(format!(
-                        "the process that uses {name} has not answered for {ANSWER_TIMEOUT:?}. a station of 0.1.2 or earlier never does. stop it for the backup, or upgrade it"
+                        "the process that uses {name} has not answered for {ANSWER_TIMEOUT:?}. stop it for the backup"
                     )));
                 }
                 (Some(_), waited) if waited > STALL_TIMEOUT => {

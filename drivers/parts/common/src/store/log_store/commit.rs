@@ -112,7 +112,7 @@ impl Plan {
 
         let mut plan = Self::starting(before, meta);
         if is_appending {
-            plan.set_format(before.format.max(file::OPEN_FORMAT));
+            plan.set_format(before.format.max(file::PLAIN_FORMAT));
         }
         if is_appending && before.may_have_strays {
             let strays = entries::clear(rows, old.last + 1..=meta.last)?;
@@ -135,15 +135,12 @@ impl Plan {
         Ok(Some(plan))
     }
 
-    /// Plans one step towards a file without a journal. The last step lowers the format version.
+    /// Plans one step towards a file without a journal.
     pub(super) fn closing(before: OnDisk, last_values: &mut LastValues) -> Self {
         let (mut meta, mut index) = (before.meta, Vec::new());
         last_values.sweep(&mut meta, CLOSING_STEP, &mut index);
         let mut plan = Self::starting(before, meta);
         plan.add(Need::LastValues, index);
-        if !meta.has_journal() && before.format == file::OPEN_FORMAT {
-            plan.set_format(file::CLOSED_FORMAT);
-        }
         plan
     }
 

@@ -21,10 +21,8 @@ use crate::{StateFile, StateFileLock};
 /// A torn copy may count this many more entries than it has bytes.
 const MAX_TORN_ENTRIES: u64 = 1 << 16;
 
-/// The format of a log that keeps no last values, while it may have a journal.
-pub(super) const OPEN_FORMAT: u32 = 3;
-/// Its format once it is closed.
-pub(super) const CLOSED_FORMAT: u32 = 2;
+/// The format of a log that keeps no last values.
+pub(super) const PLAIN_FORMAT: u32 = 3;
 
 /// Exclusive locking needs no shared-memory file, which a full disk would have no room for. Secure
 /// deletion erases outdated rows within a page, so that a damaged pointer cannot revive them.
@@ -61,7 +59,7 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
             Meta::new(realm)?.row(),
             meta::state_row(&[]),
             buckets,
-            Write::Format(OPEN_FORMAT),
+            Write::Format(PLAIN_FORMAT),
         ])
     })?;
 

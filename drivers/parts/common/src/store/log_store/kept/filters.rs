@@ -12,7 +12,7 @@ use tidings::topic;
 use super::Changes;
 use super::layout::Summary;
 use crate::store::log_store::commit::Plan;
-use crate::store::log_store::file::OPEN_FORMAT;
+use crate::store::log_store::file::PLAIN_FORMAT;
 use crate::store::log_store::tables::{KEEPING_LAYOUT, Need};
 use crate::store::log_store::{LogStore, LogStoreError};
 use crate::store::sqlite::rows::Write;
@@ -24,7 +24,7 @@ const READ_BYTES: usize = 1 << 20;
 impl LogStore {
     /// Keeps the last value of each topic that matches `filter` after the retention has removed it,
     /// unless that value has a time to live. The log remembers the filter until
-    /// [`forget_last`](Self::forget_last), and release 0.1.4 cannot open it meanwhile.
+    /// [`forget_last`](Self::forget_last).
     ///
     /// Such values may fill a quarter of the log's size, on up to 500,000 topics. Beyond that, the
     /// station refuses new topics as `not_stored`.
@@ -127,7 +127,7 @@ impl LogStore {
         if is_ending {
             plan.add(Need::Required, tables.map(Write::Drop));
             plan.add(Need::Required, [Summary::DELETION]);
-            plan.set_format(OPEN_FORMAT);
+            plan.set_format(PLAIN_FORMAT);
         } else {
             if disk.format < KEEPING_LAYOUT.format {
                 plan.add(Need::Required, tables.map(Write::Create));

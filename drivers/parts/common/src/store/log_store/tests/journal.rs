@@ -64,16 +64,16 @@ fn ten_times_the_topics_write_about_as_much_and_keep_the_journal_in_proportion()
 }
 
 #[test]
-fn only_a_log_that_was_not_closed_has_format_3() {
+fn only_a_log_that_was_not_closed_has_a_journal() {
     let (folder, store) = with_journal();
     let image = crash_image(folder.path());
     drop(store);
-    for (folder, format) in [(&folder, 2), (&image, 3), (&image, 2)] {
+    for (folder, was_closed) in [(&folder, true), (&image, false), (&image, true)] {
         let mut store = open(folder.path());
-        assert_eq!(format_of(&store), format);
+        assert_eq!(format_of(&store), 3);
         assert!(numbers(&mut store, None, true).into_iter().eq(406..=1005));
         let sql = "SELECT (SELECT count(*) FROM meta) + (SELECT count(*) FROM marks)";
-        assert_eq!(store.rows.pragma(sql).unwrap() == 3, format == 2);
+        assert_eq!(store.rows.pragma(sql).unwrap() == 3, was_closed);
     }
 }
 

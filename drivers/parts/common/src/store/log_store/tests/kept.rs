@@ -145,7 +145,7 @@ fn a_log_has_format_4_from_its_first_filter_until_it_forgets_the_last() {
     for (forgotten, format, left) in [
         ("demo/**", 4, vec![1, 2, 3]),
         (FILTER, 4, vec![2]),
-        ("demo/*/b", 2, vec![]),
+        ("demo/*/b", 3, vec![]),
     ] {
         store.forget_last(forgotten).unwrap();
         drop(store);
