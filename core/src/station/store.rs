@@ -177,14 +177,6 @@ pub enum Request {
     Locate(Locate),
     /// Answer with [`Event::Read`] or [`Event::ReadFailed`].
     Read(Read),
-    /// A [`Commit`], for a store whose [`KeptValues`] have declared that it takes this request.
-    #[doc(hidden)]
-    CommitWithUsage {
-        /// The commit, which alone decides the answer.
-        commit: Commit,
-        /// The publishers' daily counts. They replace the previous ones if the commit is stored.
-        snapshot: Bytes,
-    },
 }
 
 /// Appends entries, replaces the state, and removes old entries. Appending and replacing are one
@@ -204,6 +196,10 @@ pub struct Commit {
     pub remove_before: WallMs,
     /// The store also removes its oldest entries while it is larger than this many bytes.
     pub max_bytes: u64,
+    /// The publishers' daily counts, which replace the previous ones if the commit is stored. Only
+    /// a store whose [`KeptValues`] include such counts gets them, and they do not affect its
+    /// answer.
+    pub usage: Option<Bytes>,
 }
 
 /// Finds the start of a replay, and counts its first publications.
@@ -268,6 +264,9 @@ pub enum Event {
         is_stored: bool,
         /// The entries that the store has now.
         extent: Extent,
+        /// The ascending numbers of the stored entries that have not become their topics' last
+        /// values. Only a store with [`KeptValues`] reports them, and only for its filters.
+        late: Vec<u64>,
     },
     /// The result of a [`Locate`].
     Located(Located),
@@ -276,14 +275,6 @@ pub enum Event {
     /// The disk has failed a [`Locate`] or a [`Read`]. The station repeats the request each second.
     /// After a minute it ends the subscription, which the subscriber can resume.
     ReadFailed,
-    /// A store with [`KeptValues`] has stored a [`Commit`] with late entries on their topics.
-    #[doc(hidden)]
-    CommittedWithLate {
-        /// The entries that the store has now.
-        extent: Extent,
-        /// The ascending numbers of those that have not become last values.
-        late: Vec<u64>,
-    },
 }
 
 /// The state of a kept realm, for operators.

@@ -75,6 +75,7 @@ pub(crate) fn check(folder: &Path, genuine: &[u8], damage: Damage<'_>) -> bool {
         state: None,
         remove_before: extent.last_at,
         max_bytes: u64::MAX,
+        usage: None,
     };
     if let Event::Committed {
         is_stored: false, ..

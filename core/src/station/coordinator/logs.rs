@@ -176,10 +176,7 @@ impl Station {
         let log = self.logs.kept(&realm)?;
         let request = log.poll_request(self.now, &mut effects);
         self.apply(self.now, effects);
-        if matches!(
-            request,
-            Some(Request::Commit(_) | Request::CommitWithUsage { .. })
-        ) {
+        if matches!(request, Some(Request::Commit(_))) {
             self.release(Wait::Log);
         }
         request

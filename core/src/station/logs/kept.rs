@@ -360,17 +360,16 @@ impl KeptLog {
     ) -> Vec<Effect> {
         let mut effects = Vec::new();
         match (self.in_flight.take(), event) {
-            (Some(InFlight::Commit(commit)), Event::Committed { is_stored, extent }) => {
-                let result = CommitResult {
+            (
+                Some(InFlight::Commit(commit)),
+                Event::Committed {
                     is_stored,
                     extent,
-                    late: &[],
-                };
-                self.end_commit(now, commit, result, subscribers, &mut effects);
-            }
-            (Some(InFlight::Commit(commit)), Event::CommittedWithLate { extent, late }) => {
+                    late,
+                },
+            ) => {
                 let result = CommitResult {
-                    is_stored: true,
+                    is_stored,
                     extent,
                     late: &late,
                 };

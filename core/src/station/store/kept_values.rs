@@ -3,9 +3,8 @@
 //! their log entries, and how much of its daily quota each publisher has used.
 //!
 //! A store that keeps such values declares them to its station at the start. It must serve a read
-//! of last values from any number on, even below its removed entries. With
-//! `Event::CommittedWithLate`, it also names the entries of each commit that have not become last
-//! values.
+//! of last values from any number on, even below its removed entries. In the `late` of
+//! `Event::Committed`, it also names the entries of each commit that have not become last values.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

@@ -71,9 +71,7 @@ impl MemoryStore {
     pub fn serve(&mut self, request: Request) -> Event {
         let work = self.rng.between(1, self.max_work);
         match request {
-            Request::Commit(commit) | Request::CommitWithUsage { commit, .. } => {
-                self.commit(commit, work)
-            }
+            Request::Commit(commit) => self.commit(commit, work),
             Request::Locate(locate) => Event::Located(self.locate(&locate, work)),
             Request::Read(read) => Event::Read(self.read(&read, work)),
         }
@@ -83,7 +81,7 @@ impl MemoryStore {
     pub fn check(&self, request: &Request) -> Result<(), &'static str> {
         let Extent { removed, last, .. } = self.extent;
         match request {
-            Request::Commit(commit) | Request::CommitWithUsage { commit, .. } => {
+            Request::Commit(commit) => {
                 let mut before = (last, self.extent.last_at);
                 for (entry, _) in &commit.entries {
                     if entry.number != before.0 + 1 || entry.stored_at < before.1 {
@@ -125,7 +123,11 @@ impl MemoryStore {
         }
         self.extent.oldest_at = self.rows.front().map(|row| row.entry.stored_at);
         let extent = self.extent;
-        Event::Committed { is_stored, extent }
+        Event::Committed {
+            is_stored,
+            extent,
+            late: Vec::new(),
+        }
     }
 
     fn append(&mut self, entry: Entry, rank: Option<Rank>) {

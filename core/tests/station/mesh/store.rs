@@ -60,11 +60,10 @@ impl Store {
         };
         assert_eq!(self.log.check(&request), Ok(()));
         match &mut request {
-            Request::Commit(_) => self.commits += 1,
-            Request::CommitWithUsage { snapshot, .. } => {
+            Request::Commit(commit) => {
                 self.commits += 1;
-                self.snapshots
-                    .extend((!self.log.is_full).then(|| snapshot.to_vec()));
+                let stored = commit.usage.as_ref().filter(|_| !self.log.is_full);
+                self.snapshots.extend(stored.map(|usage| usage.to_vec()));
             }
             Request::Read(read) => read.max_bytes = PAGE_BYTES,
             _ => {}

@@ -240,6 +240,7 @@ fn append_copies(data: &Path) {
             state: None,
             remove_before: WallMs::new(0),
             max_bytes: u64::MAX,
+            usage: None,
         }));
     }
     assert_eq!(store.contents().extent.last, 2 * extent.last);

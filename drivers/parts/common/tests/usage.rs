@@ -32,9 +32,9 @@ fn append(store: &mut LogStore, number: u64, snapshot: &[u8]) -> bool {
         state: None,
         remove_before: WallMs::new(0),
         max_bytes: u64::MAX,
+        usage: Some(snapshot.to_vec().into()),
     };
-    let snapshot = snapshot.to_vec().into();
-    let event = store.handle(Request::CommitWithUsage { commit, snapshot });
+    let event = store.handle(Request::Commit(commit));
     matches!(event, Event::Committed { is_stored, .. } if is_stored)
 }
 

@@ -56,6 +56,7 @@ impl KeptLog {
             state: None,
             remove_before: self.remove_before(),
             max_bytes: self.pruning.evicts_above(),
+            usage: None,
         };
         let mut new_notes = None;
         if self.is_writable() {
@@ -92,11 +93,8 @@ impl KeptLog {
             notes: new_notes,
         }));
         let entries = commit.entries.iter().map(|(entry, _)| entry);
-        if let Some(snapshots) = &mut self.snapshots
-            && let Some(snapshot) =
-                snapshots.begin_commit(now.wall, &self.extent, entries, &self.usage)
-        {
-            return Request::CommitWithUsage { commit, snapshot };
+        if let Some(snapshots) = &mut self.snapshots {
+            commit.usage = snapshots.begin_commit(now.wall, &self.extent, entries, &self.usage);
         }
         Request::Commit(commit)
     }

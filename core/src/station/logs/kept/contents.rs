@@ -79,6 +79,7 @@ impl Contents {
             state: Some(state.encode()),
             remove_before: WallMs::new(0),
             max_bytes: u64::MAX,
+            usage: None,
         })
     }
 }

@@ -90,7 +90,7 @@ impl Snapshots {
 
 impl KeptValues {
     /// Adds the publishers' daily counts, and declares that the store takes
-    /// [`Request::CommitWithUsage`]. `snapshot` is the latest one that it has, or empty. `serve`
+    /// `Commit::usage`. `snapshot` is the latest one that it has, or empty. `serve`
     /// carries out a few reads.
     #[doc(hidden)]
     #[must_use]

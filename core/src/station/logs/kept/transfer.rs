@@ -173,6 +173,7 @@ impl LogWriter {
             state: Some(self.state.clone()),
             remove_before: WallMs::new(0),
             max_bytes: u64::MAX,
+            usage: None,
         }
     }
 }

@@ -82,6 +82,7 @@ impl Disk {
             return Event::Committed {
                 is_stored: false,
                 extent: self.store.contents().extent,
+                late: Vec::new(),
             };
         }
         self.failed_reads += 1;

@@ -169,7 +169,10 @@ impl Stores {
 }
 
 fn committed(station: usize, event: &Event, entries: Stored) -> Option<Change> {
-    let Event::Committed { is_stored, extent } = event else {
+    let Event::Committed {
+        is_stored, extent, ..
+    } = event
+    else {
         return None;
     };
     Some(Change::Committed {

@@ -96,9 +96,10 @@ impl Disk {
 
 fn failure(store: &MemoryStore, request: &Request) -> Event {
     match request {
-        Request::Commit(_) | Request::CommitWithUsage { .. } => Event::Committed {
+        Request::Commit(_) => Event::Committed {
             is_stored: false,
             extent: store.contents().extent,
+            late: alloc::vec::Vec::new(),
         },
         Request::Locate(_) | Request::Read(_) => Event::ReadFailed,
     }

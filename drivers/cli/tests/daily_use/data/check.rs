@@ -110,6 +110,7 @@ fn a_changed_entry_with_a_right_checksum_fails_by_its_signature() {
         state: None,
         remove_before: WallMs::new(0),
         max_bytes: u64::MAX,
+        usage: None,
     }));
     let log = &check(&site, "forged", 1)[0];
     assert_eq!(ranges(log), json!([[5, 7], [15, 15]]));

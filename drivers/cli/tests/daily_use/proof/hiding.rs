@@ -89,6 +89,7 @@ pub(super) fn forge(data: &Path, entries: Vec<Entry>) {
         state: None,
         remove_before: WallMs::new(0),
         max_bytes: u64::MAX,
+        usage: None,
     };
     let stored = LogStore::open(data, realm)
         .unwrap()

@@ -288,30 +288,21 @@ impl Log {
                 .map_or_else(|error| self.read_failed(rows, &error), Event::Located),
             Request::Commit(commit) => {
                 let changes = self.commit(rows, &commit);
-                self.committed(changes)
-            }
-            Request::CommitWithUsage { commit, snapshot } => {
-                let changes = self.commit(rows, &commit);
-                if changes.is_some() {
-                    self.save_usage(rows, &snapshot);
+                if let (Some(_), Some(usage)) = (&changes, &commit.usage) {
+                    self.save_usage(rows, usage);
                 }
                 self.committed(changes)
             }
-            // A request of a newer core.
             _ => self.committed(None),
         }
     }
 
     /// The answer to a commit, which has `changes` if it is stored.
     fn committed(&self, changes: Option<Changes>) -> Event {
-        match (changes, self.extent()) {
-            (Some(Changes { late, .. }), extent) if !late.is_empty() => {
-                Event::CommittedWithLate { extent, late }
-            }
-            (changes, extent) => Event::Committed {
-                is_stored: changes.is_some(),
-                extent,
-            },
+        Event::Committed {
+            is_stored: changes.is_some(),
+            extent: self.extent(),
+            late: changes.map(|changes| changes.late).unwrap_or_default(),
         }
     }
 
@@ -389,6 +380,7 @@ impl Log {
         let retention = Commit {
             entries: Vec::new(),
             state: None,
+            usage: None,
             ..*commit
         };
         // This also discards what a failed commit has left in the write-ahead log.

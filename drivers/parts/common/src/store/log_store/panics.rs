@@ -48,6 +48,7 @@ impl PanicGuard {
         Event::Committed {
             is_stored: log.disk.meta.last > last_before,
             extent: log.extent(),
+            late: Vec::new(),
         }
     }
 }

@@ -92,6 +92,7 @@ fn idle() -> Commit {
         state: None,
         remove_before: WallMs::new(0),
         max_bytes: u64::MAX,
+        usage: None,
     }
 }
 
@@ -105,7 +106,10 @@ fn next_entries(store: &LogStore, count: u64, bytes: usize) -> Commit {
 }
 
 fn try_commit(store: &mut LogStore, commit: Commit) -> bool {
-    let Event::Committed { is_stored, extent } = store.handle(Request::Commit(commit)) else {
+    let Event::Committed {
+        is_stored, extent, ..
+    } = store.handle(Request::Commit(commit))
+    else {
         panic!("wrong event");
     };
     assert_eq!(extent, store.contents().extent);

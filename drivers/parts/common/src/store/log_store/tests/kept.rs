@@ -109,7 +109,9 @@ fn a_kept_value_keeps_its_rank_and_its_time() {
     let late: [fn(&mut Draft<'_>); 2] = [|it| it.seq = 8, |it| it.epoch = Some(5)];
     for (number, change) in (2..).zip(late) {
         let answer = store.handle(Request::Commit(next(&store, "demo/set/a", change)));
-        assert!(matches!(answer, Event::CommittedWithLate { late, .. } if late == [number]));
+        assert!(
+            matches!(answer, Event::Committed { is_stored: true, late, .. } if late == [number])
+        );
         expire_all(&mut store);
         let read = Read {
             after: 0,
@@ -282,8 +284,11 @@ fn a_peers_backlog_leaves_the_later_value_of_another_publisher() {
         (bytes[0], bytes[8]) = (1, is_backlog.into());
         entry.bytes = bytes.into();
         match store.handle(Request::Commit(request)) {
-            Event::Committed { is_stored, extent } if is_stored => Some(extent.last),
-            Event::CommittedWithLate { .. } => None,
+            Event::Committed {
+                is_stored: true,
+                extent,
+                late,
+            } => late.is_empty().then_some(extent.last),
             _ => panic!("the commit has failed"),
         }
     }

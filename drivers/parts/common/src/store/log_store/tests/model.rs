@@ -109,6 +109,7 @@ fn random_commit(model: &Model, random: &mut impl FnMut(u64) -> u64) -> Commit {
         state: (random(3) == 0).then(|| vec![random(2) as u8; random(6000) as usize].into()),
         remove_before,
         max_bytes: if random(6) == 0 { 1 << 20 } else { u64::MAX },
+        usage: None,
     }
 }
 

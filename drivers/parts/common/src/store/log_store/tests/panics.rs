@@ -7,7 +7,9 @@ use crate::store::log_store::panics::PanicGuard;
 fn append_through(guard: &mut PanicGuard, store: &mut LogStore) -> (bool, u64) {
     let request = Request::Commit(next_entries(store, 1, 10));
     match guard.handle(&mut store.log, &store.rows, request) {
-        Event::Committed { is_stored, extent } => (is_stored, extent.last),
+        Event::Committed {
+            is_stored, extent, ..
+        } => (is_stored, extent.last),
         other => panic!("wrong event: {other:?}"),
     }
 }
