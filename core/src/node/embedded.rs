@@ -68,3 +68,7 @@ pub use config::{AsSigner, Config, MAX_TOPIC, Sources, Storage};
 pub use event::{Event, Fact, Notice, SubscriptionId, Ticket};
 pub use node::Node;
 pub use refusal::Refusal;
+
+pub use crate::inbound::continuity::ContinuityEvent;
+pub use crate::inbound::drop_report::Dropped;
+pub use crate::inbound::lane::LaneItem;

@@ -1,7 +1,7 @@
 //! Seal policies, the validation of answers, and resource limits.
 
+use tidings::SourceAnswer;
 use tidings::code::{DiagnosticCode, ObjectFault, SealPolicy, UnopenedReason};
-use tidings::inbound::verdicts::SourceAnswer;
 use tidings::keyring::{KeyPeriod, KeySelector};
 use tidings::sim::START;
 use tidings::{Action, Answer, ClientLimits, Group, KeyPeriods, Misuse, Question, Sources, WallMs};

@@ -1,8 +1,8 @@
 //! A publication has one fate in the stream, however many copies arrive and whether or not its
 //! publisher has a lane.
 
+use tidings::SourceAnswer;
 use tidings::code::DropReason;
-use tidings::inbound::verdicts::SourceAnswer;
 
 use super::lookup_node::{LookupNode, admitted, refused, until};
 use crate::common::{Fact, Node, at, open, signer};

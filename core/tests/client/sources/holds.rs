@@ -1,7 +1,7 @@
 //! Facts that wait for a lookup: their copies, their numbers and the end of the wait.
 
+use tidings::SourceAnswer;
 use tidings::code::{DropReason, ObjectFault};
-use tidings::inbound::verdicts::SourceAnswer;
 use tidings::wire::{self, Body, Draft};
 use tidings::{Answer, Instant, Item, Misuse, Now, OnFull, Source, Sources, Verification, WallMs};
 

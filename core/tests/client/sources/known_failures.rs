@@ -1,7 +1,7 @@
 //! Failures of publisher admission known from other systems.
 
+use tidings::SourceAnswer;
 use tidings::code::ObjectFault;
-use tidings::inbound::verdicts::SourceAnswer;
 
 use super::lookup_node::{LookupNode, admitted, refused, until};
 use crate::common::{Fact, at, id_of, signer};

@@ -1,7 +1,7 @@
 //! A node that looks up publishers, with scripted answers.
 
+use tidings::SourceAnswer;
 use tidings::code::{DropReason, SourceRefusal};
-use tidings::inbound::verdicts::SourceAnswer;
 use tidings::{
     Action, Answer, AskId, Client, ClientLimits, Instant, Misuse, NodeId, Now, Question, RealmId,
     Source, Sources, Subscribe, SubscriptionId, WallMs,

@@ -1,7 +1,7 @@
 //! A reader learns which publishers its source refuses.
 
+use tidings::SourceAnswer;
 use tidings::code::SourceRefusal::{self, NotDelegated, NotFound, Withdrawn};
-use tidings::inbound::verdicts::SourceAnswer;
 use tidings::{Item, NodeId, Notice, OnFull, Sources, Subscribe};
 
 use super::lookup_node::{LookupNode, members, org, refused};

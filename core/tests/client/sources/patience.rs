@@ -1,6 +1,6 @@
 //! A reader that withholds credit keeps its facts until there is a verdict.
 
-use tidings::inbound::verdicts::SourceAnswer;
+use tidings::SourceAnswer;
 use tidings::wire::Positions;
 use tidings::{ClientLimits, Item, Notice, OnFull, Subscribe};
 

@@ -4,8 +4,6 @@
 
 pub use tidings::inbound::{dedup::Dedup, verdicts::VerdictCache};
 pub use tidings::ring::Ring;
-#[allow(deprecated, reason = "released programs use it")]
-pub use tidings::table::Table;
 
 /// A task of an executor or an RTOS can own a node.
 pub fn share<'a>(

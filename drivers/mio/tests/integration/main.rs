@@ -32,6 +32,6 @@ mod finishing {
     tidings_suite::__finishing!(crate::driver::Mio<false>);
 }
 
-mod shortcuts {
-    tidings_suite::__shortcuts!(crate::driver::Mio<false>);
+mod callbacks {
+    tidings_suite::__callbacks!(crate::driver::Mio<false>);
 }

@@ -4,7 +4,6 @@
 //! A driver of your own starts with the module `endpoint`, which needs the feature `files`.
 
 mod clock;
-mod deprecated;
 #[cfg(feature = "files")]
 pub mod endpoint;
 mod error;
@@ -33,8 +32,6 @@ mod store;
 pub mod timeouts;
 
 pub use clock::Clock;
-#[doc(hidden)]
-pub use deprecated::*;
 pub use error::{StartError, WaitError};
 #[cfg(feature = "checkpoint-file")]
 pub use files::checkpoint_file::{CheckpointFile, CheckpointFileError};
@@ -74,7 +71,7 @@ pub use store::record_store::{RecordStore, RecordStoreError, RecordStoreHealth};
 #[doc(inline)]
 pub use tidings_json as json;
 
-// Plumbing of the tokio and mio drivers. It stays public for programs that already use it.
+// Plumbing of the tokio and mio drivers.
 #[doc(hidden)]
 pub use self::{
     machine::{Hosted, keys_pending, links_up, log_subscription},

@@ -260,9 +260,6 @@ pub struct StationParts {
     pub tls: Option<Tls>,
     /// The limiter for incoming connections.
     pub limiter: ConnectionLimiter,
-    /// The former name of `limiter`. Both fields share one state.
-    #[deprecated(note = "renamed to `limiter`")]
-    pub doors: ConnectionLimiter,
     /// Receives its diagnostics.
     pub reporter: Reporter,
 }
@@ -393,14 +390,12 @@ impl StationSettings {
             .with_reserve(config.max_connections() - config.limits().links);
         let (seed, entropy) = crate::generate_seeds()?;
         let clock = Clock::start();
-        #[allow(deprecated, reason = "the former field shares the limiter")]
         Ok(StationParts {
             station: Station::new(config, seed, entropy, clock.now()),
             clock,
             listen,
             peers,
             tls,
-            doors: limiter.clone(),
             limiter,
             reporter: self.reporter,
         })

@@ -25,7 +25,7 @@ pub const CLOSE_LINK: Duration = Duration::from_secs(1);
 /// How long draining a station may take: 5 s in the core, plus time to close the sockets.
 pub const DRAIN: Duration = Duration::from_secs(7);
 
-/// How long `Node::connect` and `Node::subscribe_to` wait for a station.
+/// How long a reader or a view waits for each station to accept it.
 pub const STATION: Duration = Duration::from_secs(10);
 
 /// How long a publication waits for room before it is refused.
@@ -40,15 +40,3 @@ pub const MAX_SLEEP: Duration = Duration::from_secs(5);
 
 /// The shortest delay before retrying a link that has used up a budget.
 pub const LINK_RETRY: Duration = Duration::from_millis(100);
-
-/// The former name of [`MAX_SLEEP`].
-#[deprecated(note = "renamed to `MAX_SLEEP`")]
-pub const LOOK: Duration = MAX_SLEEP;
-
-/// The former name of [`LINK_RETRY`].
-#[deprecated(note = "renamed to `LINK_RETRY`")]
-pub const LATER: Duration = LINK_RETRY;
-
-/// The former name of [`TLS_HANDSHAKE`].
-#[deprecated(note = "renamed to `TLS_HANDSHAKE`")]
-pub const SECURE: Duration = TLS_HANDSHAKE;

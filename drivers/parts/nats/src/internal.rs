@@ -5,7 +5,6 @@ use tidings_tokio::{StationServer, StationServerBuilder};
 
 pub use crate::bookmark::{Bookmark, Lack, LocalLog, Past, RealmPast, restore_name};
 pub use crate::claim::{Claim, save_name};
-pub use crate::deprecated::Closed;
 pub use crate::download::{Download, LogDownload};
 pub use crate::survey::Target;
 pub use crate::transfer::{Streams, TransferError};

@@ -30,7 +30,6 @@ mod claim;
 mod connection;
 mod consumer;
 mod demand;
-mod deprecated;
 mod download;
 mod error;
 mod failover;

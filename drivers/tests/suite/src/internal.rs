@@ -4,11 +4,11 @@
 //! written once here. This module is unstable, and not part of the public interface.
 
 pub mod abandoned;
+pub mod callbacks;
 pub mod creditless;
 mod extended_driver;
 pub mod finishing;
 pub mod idle;
-pub mod shortcuts;
 #[cfg(target_os = "linux")]
 pub mod sigpipe;
 

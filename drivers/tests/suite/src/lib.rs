@@ -7,7 +7,6 @@
 
 mod any_key;
 mod cases;
-mod deprecated;
 #[doc(hidden)]
 pub mod internal;
 mod kit;
@@ -17,9 +16,6 @@ mod transport;
 /// Helpers that a driver's own tests can use.
 pub mod help {
     pub use crate::any_key::AnyKey;
-    #[doc(hidden)]
-    #[allow(deprecated, reason = "re-exports of the former names")]
-    pub use crate::deprecated::{Anything, PATIENCE};
     #[doc(hidden)]
     pub use crate::kit::reserve_port;
     pub use crate::kit::{TIMEOUT, id, key, number, numbered, open, realm, until};

@@ -7,7 +7,7 @@
 use std::net::TcpStream;
 
 use tidings::crypto::{Profile, SecretKey, Signer};
-use tidings::link::{Binding, Link, LinkSettings, Step};
+use tidings::link::{Binding, HandshakeStep, Link, LinkSettings};
 use tidings::wire::{Frame, Phase, Position, ResumeOutcome, Role, Subscribed};
 use tidings::{LinkError, Now, RunId, WallMs};
 
@@ -88,7 +88,7 @@ impl Peer {
                 return Err(LinkError::HandshakeTimeout);
             };
             let step = self.link.handle_frame(Self::now(), &body, &self.key);
-            if let Step::Verified(_) = step? {
+            if let HandshakeStep::Verified(_) = step? {
                 self.link.admit(&self.key)?;
             }
             self.say();

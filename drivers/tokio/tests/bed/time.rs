@@ -1,6 +1,6 @@
 //! A node's calls follow the clocks that the bed gives it.
 
-use tidings::inbound::verdicts::SourceAnswer;
+use tidings::SourceAnswer;
 use tidings::{NodeId, RealmId, Source, Sources};
 use tidings_tokio::testbed::{Bed, Setup, Testbed};
 use tidings_tokio::{Node, Reply, Resolver};

@@ -95,10 +95,12 @@ fn main() -> Result {
         .start()?;
     let group = sealer.join_group(Group::new(realm, GROUP))?;
 
-    let tokio = runtime.block_on(tidings_tokio::Node::connect(&address))?;
-    let mut at_tokio = runtime.block_on(tokio.subscribe_to(FILTER, Sources::Open))?;
-    let mio = tidings_mio::Node::connect(&address)?;
-    let mut at_mio = mio.subscribe_to(FILTER, Sources::Open)?;
+    let tokio = runtime.block_on(tidings_tokio::Node::open(&address))?;
+    let all = || tidings::Subscribe::new(realm, FILTER, Sources::Open);
+    let within = std::time::Duration::from_secs(10);
+    let mut at_tokio = runtime.block_on(tokio.subscribe_and_wait(all(), within))?;
+    let mio = tidings_mio::Node::open(&address)?;
+    let mut at_mio = mio.subscribe_and_wait(all(), within)?;
     let (mut sources, mut topics) = (vec![tokio.id(), mio.id(), sealer.id()], vec![TOKIO, MIO]);
     let mut c = None;
     if is_tls {

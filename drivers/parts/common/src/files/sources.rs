@@ -196,7 +196,7 @@ fn check_org(name: &str) -> Result<(), String> {
 mod tests {
     use super::*;
     use tidings::Source;
-    use tidings::inbound::verdicts::SourceAnswer;
+    use tidings::SourceAnswer;
 
     #[test]
     fn members_and_organisations_are_read_by_realm() {

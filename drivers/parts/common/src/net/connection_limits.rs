@@ -59,17 +59,19 @@ impl ConnectionLimits {
     /// # Errors
     /// The first invalid setting.
     pub fn check(&self) -> Result<(), ConfigError> {
-        // Programs compare `ConfigError::setting`, so it keeps the former name of these limits.
         let refuse = |setting, must| Err(ConfigError { setting, must });
         if self.handshakes == 0 {
-            return refuse("doors.handshakes", "at least 1");
+            return refuse("connection_limits.handshakes", "at least 1");
         }
         if !(1..=self.handshakes).contains(&self.handshakes_per_address) {
-            return refuse("doors.handshakes_per_address", "1 to `doors.handshakes`");
+            return refuse(
+                "connection_limits.handshakes_per_address",
+                "1 to `connection_limits.handshakes`",
+            );
         }
         if self.links_per_address < self.handshakes_per_address {
-            let must = "at least `doors.handshakes_per_address`";
-            return refuse("doors.links_per_address", must);
+            let must = "at least `connection_limits.handshakes_per_address`";
+            return refuse("connection_limits.links_per_address", must);
         }
         Ok(())
     }
@@ -127,9 +129,6 @@ impl fmt::Display for LimitReached {
 pub struct RejectedConnections {
     /// The limit that was reached.
     pub limit: LimitReached,
-    /// The former name of `limit`.
-    #[deprecated(note = "renamed to `limit`")]
-    pub crowd: LimitReached,
     /// Rejections since the previous report for this limit.
     pub count: u64,
     /// The address of the last rejected peer.
@@ -464,10 +463,8 @@ impl State {
             *refused = refused.saturating_add(1);
         }
         if let Some(pending) = self.reports.get_mut(at) {
-            #[allow(deprecated, reason = "the former field holds the same value")]
             let first = RejectedConnections {
                 limit,
-                crowd: limit,
                 count: 0,
                 last,
             };

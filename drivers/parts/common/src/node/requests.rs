@@ -8,16 +8,14 @@
 //!
 //! This module serves the drivers of this project. It is not part of the public interface.
 
-use serde::Serialize;
 use tidings::call::{CallError, Request, ServiceId};
 use tidings::record::{Found, Query, Record, RecordError, RecordRequest, Stored};
 use tidings::{
-    Client, Item, Notice, Now, Publish, RealmId, Refusal, Refused, Sources, Subscribe,
-    SubscriptionId, Ticket,
+    Client, Item, Notice, Now, Publish, RealmId, Refusal, Refused, SubscriptionId, Ticket,
 };
 
 pub use crate::files::epoch::EpochFailure;
-use crate::{ClientRef, EpochFile, Hosted, IncomingCall, NodeError, WaitError};
+use crate::{ClientRef, EpochFile, Hosted, IncomingCall, WaitError};
 
 /// The number of items that a subscriber reads between retries of paused links. A link that has
 /// paused for a full queue may continue once the subscriber has made room.
@@ -72,11 +70,6 @@ impl<N: NodeHandle> OpenService<N> {
     /// Takes the next request. Pass it to [`Self::incoming`] outside the driver's lock.
     pub fn next_request(&self, client: &mut Client, now: Now) -> Option<Request> {
         tidings::internal::node::next_request(client, now, self.id)
-    }
-
-    /// Like [`Self::next_request`], but it can return a request that has expired during a sleep.
-    pub fn poll_request(&self, client: &mut Client) -> Option<Request> {
-        client.poll_request(self.id)
     }
 
     /// Wraps a request for the application.
@@ -147,24 +140,6 @@ impl<N: NodeHandle, T> Drop for OpenRecordRequest<'_, N, T> {
         self.node
             .with_client(|client, _| client.cancel_record_request(self.id));
     }
-}
-
-/// A subscription in the realm that the filter's first segment names.
-///
-/// # Errors
-/// [`NodeError::NoRealm`].
-pub fn subscribe_to(filter: &str, sources: Sources) -> Result<Subscribe, NodeError> {
-    let realm = RealmId::of_topic(filter).ok_or(NodeError::NoRealm)?;
-    Ok(Subscribe::new(realm, filter, sources))
-}
-
-/// A publication in the realm that the topic's first segment names.
-///
-/// # Errors
-/// [`NodeError::NoRealm`] or [`NodeError::Payload`].
-pub fn publish_to<T: Serialize + ?Sized>(topic: &str, value: &T) -> Result<Publish, NodeError> {
-    let realm = RealmId::of_topic(topic).ok_or(NodeError::NoRealm)?;
-    Publish::new(realm, topic, value).map_err(NodeError::Payload)
 }
 
 /// Claims and stores epochs as a publication needs them. `attempt` calls [`publish`] under the

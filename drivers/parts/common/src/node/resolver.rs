@@ -11,8 +11,8 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
+use tidings::SourceAnswer;
 use tidings::code::UnopenedReason;
-use tidings::inbound::verdicts::SourceAnswer;
 use tidings::{Answer, KeyPeriods, KeyQuestion, NodeId, Question, RealmId, Source, SourceQuestion};
 
 use crate::simulation::Simulation;

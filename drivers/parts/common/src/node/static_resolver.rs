@@ -7,8 +7,8 @@
 
 use std::collections::BTreeSet;
 
+use tidings::SourceAnswer;
 use tidings::code::{SourceRefusal, UnopenedReason};
-use tidings::inbound::verdicts::SourceAnswer;
 use tidings::keyring::KeySelector;
 use tidings::{KeyPeriods, KeyQuestion, NodeId, RealmId, Source, WallMs};
 

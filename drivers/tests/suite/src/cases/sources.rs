@@ -7,8 +7,8 @@
 
 use std::sync::mpsc;
 
+use tidings::SourceAnswer;
 use tidings::code::DropReason;
-use tidings::inbound::sources::SourceAnswer;
 use tidings::{NodeId, Notice, RealmId, Source, Sources, Subscribe};
 use tidings_common::{NoResolver, Reply, Resolver, StaticResolver};
 

@@ -148,7 +148,7 @@ pub fn waiting_calls_end_and_no_report_blames_the_station<D: AbandoningDriver>(d
     let (sender, reports) = mpsc::channel();
     let settings = settings.on_report(move |report| sender.send(report).unwrap_or_default());
     let (node, abandon) = D::open_mortal(settings);
-    let other = driver.connect(&driver.station_address(&station)).unwrap();
+    let other = super::callbacks::connect(&*driver, &station);
     let silent = driver.serve(&other, PROCEDURE).unwrap();
 
     let (mut reader, own) = (driver.read(&node, TOPIC).unwrap(), Arc::clone(&driver));

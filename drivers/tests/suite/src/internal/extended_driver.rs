@@ -9,7 +9,7 @@ use std::time::Duration;
 use tidings::code::EndReason;
 use tidings::crypto::SecretKey;
 use tidings::diagnostic::Diagnostic;
-use tidings::{ClientStatus, NodeId, Outcome, Sources, Subscribe, SubscriptionStatus};
+use tidings::{ClientStatus, NodeId, Subscribe, SubscriptionStatus};
 use tidings_common::{Handlers, NodeError};
 use tidings_tls::TlsFaults;
 
@@ -25,17 +25,6 @@ pub trait ExtendedDriver: Driver<Node: Clone + Send + Sync> {
         on_report: impl Fn(Diagnostic) + Send + Sync + 'static,
     ) -> Result<Self::Node, Self::Error>;
 
-    /// Calls `Node::connect`.
-    fn connect(&self, address: &str) -> Result<Self::Node, NodeError>;
-
-    /// Calls `Node::subscribe_to`.
-    fn subscribe_to(
-        &self,
-        node: &Self::Node,
-        filter: &str,
-        sources: Sources,
-    ) -> Result<Self::Subscription, NodeError>;
-
     /// Calls `Node::subscribe_and_wait`.
     fn subscribe_and_wait(
         &self,
@@ -43,9 +32,6 @@ pub trait ExtendedDriver: Driver<Node: Clone + Send + Sync> {
         request: Subscribe,
         within: Duration,
     ) -> Result<Self::Subscription, NodeError>;
-
-    /// Calls `Node::publish_to`.
-    fn publish_to(&self, node: &Self::Node, topic: &str, value: u64) -> Result<Outcome, NodeError>;
 
     /// Calls `Subscription::run`.
     fn run(&self, subscription: Self::Subscription, handlers: Handlers<'_>) -> Option<EndReason>;

@@ -214,13 +214,13 @@ fn bounds_that_contradict_each_other_are_refused_by_name() {
         change(&mut limits);
         limits.check().unwrap_err().setting
     };
-    assert_eq!(wrong(|l| l.handshakes = 0), "doors.handshakes");
-    let shares = "doors.handshakes_per_address";
+    assert_eq!(wrong(|l| l.handshakes = 0), "connection_limits.handshakes");
+    let shares = "connection_limits.handshakes_per_address";
     assert_eq!(wrong(|l| l.handshakes_per_address = 0), shares);
     assert_eq!(wrong(|l| l.handshakes_per_address = 1025), shares);
     assert_eq!(
         wrong(|l| l.links_per_address = 63),
-        "doors.links_per_address"
+        "connection_limits.links_per_address"
     );
 }
 

@@ -1,20 +1,20 @@
-//! Test cases that the tokio and mio drivers (I/O layers) must both pass for their convenience
-//! methods, such as `connect`, `subscribe_to` and `publish_to`, and for their callbacks.
+//! Test cases that the tokio and mio drivers (I/O layers) must both pass for their
+//! subscriptions and callbacks.
 //!
-//! The cases check that these methods deliver publications, that errors and diagnostic callbacks
-//! name the cause of a failure, and that such a callback may use the node (client). They also check
-//! that a subscription's handlers get what was queued when the node closed, and that a subscription
-//! can resume from a position that was saved before its first publication.
+//! The cases check that errors and diagnostic callbacks name the cause of a failure, and that such a
+//! callback may use the node (client). They also check that a subscription's handlers get what was
+//! queued when the node closed, and that a subscription can resume from a position that was saved
+//! before its first publication.
 //!
-//! Each driver's tests run the cases once, with `__shortcuts!`. A case starts its own station
+//! Each driver's tests run the cases once, with `__callbacks!`. A case starts its own station
 //! (server), and chooses TLS or TCP itself.
 
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
 use tidings::code::{DiagnosticCode, EndReason};
-use tidings::{Item, Notice, OnFull, Outcome, Sources, StationLimits};
-use tidings_common::{Handlers, NodeError, StationSettings};
+use tidings::{Item, Notice, OnFull, RealmId, Sources, StationLimits, Subscribe};
+use tidings_common::{Handlers, NodeError, StationSettings, generate_key};
 use tidings_tls::TlsFault;
 
 use super::extended_driver::ExtendedDriver;
@@ -23,45 +23,24 @@ use crate::kit::{Kit, TIMEOUT, host, key, number, numbered, open, until};
 /// Writes one test per case of this module for an `ExtendedDriver`.
 #[doc(hidden)]
 #[macro_export]
-macro_rules! __shortcuts {
+macro_rules! __callbacks {
     (@tests [$driver:ty] $($case:ident)*) => {
         $(
             #[test]
             fn $case() {
-                $crate::internal::shortcuts::$case(&<$driver as $crate::Driver>::new());
+                $crate::internal::callbacks::$case(&<$driver as $crate::Driver>::new());
             }
         )*
     };
     ($driver:ty) => {
-        $crate::__shortcuts! { @tests [$driver]
+        $crate::__callbacks! { @tests [$driver]
             a_checkpoint_before_the_first_fact_resumes
             a_plain_node_recognises_a_tls_station
             a_refused_subscription_is_reported_on_both_sides
             a_report_callback_may_call_the_node
             facts_and_notices_queued_at_close_reach_the_handlers
-            the_first_segment_names_the_realm
         }
     };
-}
-
-/// `subscribe_to` and `publish_to` take the realm from the topic, so it cannot be a wildcard.
-pub fn the_first_segment_names_the_realm<D: ExtendedDriver>(driver: &D) {
-    let kit = Kit::new(driver);
-    let station = driver.start_station(settings("tls")).unwrap();
-    let (reader, writer) = (connect(driver, &station), connect(driver, &station));
-    assert_ne!(D::node_id(&reader), D::node_id(&writer));
-    let mut facts = driver
-        .subscribe_to(&reader, "suite/*", Sources::Open)
-        .unwrap();
-    assert_eq!(D::subscription_status(&facts).carriers, 1);
-    let outcome = driver.publish_to(&writer, "suite/a", 7).unwrap();
-    assert_eq!(outcome, Outcome::Routed { subscribers: 1 });
-    _ = kit.publish(&writer, numbered("suite/a", 8));
-    for expected in [7, 8] {
-        assert_eq!(number(&kit.fact(&mut facts)), expected);
-    }
-    let wildcard = driver.subscribe_to(&reader, "*/a", Sources::Open);
-    assert!(matches!(wildcard, Err(NodeError::NoRealm)));
 }
 
 /// The subscriber gets an error, and the station's callback gets a report.
@@ -74,9 +53,8 @@ pub fn a_refused_subscription_is_reported_on_both_sides<D: ExtendedDriver>(drive
         .on_report(move |report| sender.send(report.code).unwrap_or_default());
     let station = driver.start_station(limited).unwrap();
     let node = connect(driver, &station);
-    let _first = driver
-        .subscribe_to(&node, "other/a", Sources::Open)
-        .unwrap();
+    let other = Subscribe::new(RealmId::of_name("other"), "other/a", Sources::Open);
+    let _first = driver.subscribe_and_wait(&node, other, TIMEOUT).unwrap();
     let second = driver.subscribe_and_wait(&node, open("a"), Duration::from_secs(3));
     let error = second.err();
     assert!(
@@ -183,6 +161,9 @@ fn settings(scheme: &str) -> StationSettings {
         .unwrap()
 }
 
-fn connect<D: ExtendedDriver>(driver: &D, station: &D::Station) -> D::Node {
-    driver.connect(&driver.station_address(station)).unwrap()
+pub(super) fn connect<D: ExtendedDriver>(driver: &D, station: &D::Station) -> D::Node {
+    let (key, address) = (generate_key().unwrap(), driver.station_address(station));
+    let node = driver.start_node(key, &[address]).unwrap();
+    assert!(driver.connected(&node, 1, TIMEOUT));
+    node
 }
