@@ -18,7 +18,6 @@ pub(crate) mod key;
 pub mod list;
 #[cfg(feature = "alloc")]
 pub(crate) mod name_map;
-mod range_set;
 pub mod ring;
 #[cfg(feature = "alloc")]
 pub(crate) mod sort;
@@ -30,4 +29,3 @@ pub(crate) mod templates;
 #[cfg(feature = "alloc")]
 pub use hash_index::HashIndex;
 pub use key::TableKey;
-pub use range_set::RangeSet;

@@ -26,7 +26,7 @@ use self::state::{LaneState, Record, Records, Seen};
 use super::active_lane::ActiveLane;
 use super::eviction::Evicted;
 use super::lane_map::LaneMap;
-use super::lane_positions::{LanePositions, Progress};
+use super::marks::Marks;
 use super::shared::{Context, Shared, Timer};
 use super::start::StreamStart;
 use super::types::{Fact, LaneId, LaneKey, LaneRef, Load};
@@ -242,19 +242,19 @@ impl Lanes {
     ///
     /// For a subscription to history, the skipped numbers stay open, because another station's
     /// backlog can still bring them after a restart.
-    pub(super) fn positions<'a>(&self, shared: &'a Shared) -> LanePositions<'a> {
-        let mut all = Vec::new();
+    pub(super) fn snapshot(&self, shared: &Shared) -> Marks {
+        let mut marks = Marks::snapshot(self.evicted);
         for (_, key, state) in self.table.iter() {
-            all.extend(state.all_records().filter_map(|record| {
-                Some(Progress {
-                    sequence: (key.publisher, shared.topics.name(key.topic), record.epoch),
-                    seq: record.edge()?,
-                    open: record.open(self.reads_history()).collect(),
-                    until: record.until,
-                })
-            }));
+            let topic = shared.topics.name(key.topic).as_bytes();
+            for (record, edge) in state.all_records().filter_map(|it| Some((it, it.edge()?))) {
+                let (key, mut open) = (
+                    (key.publisher, topic, record.epoch),
+                    record.open(self.reads_history()),
+                );
+                marks.restore(key, record.until, edge, &mut open);
+            }
         }
-        LanePositions::new(all, self.evicted)
+        marks
     }
 
     /// The lanes that have anything pending.

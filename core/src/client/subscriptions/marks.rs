@@ -6,6 +6,10 @@
 //! mark has the highest number reached, its *edge*, and the *holes* below it, which are still
 //! delivered after a restart.
 //!
+//! Only an ordered subscription made with `Subscribe::reading` keeps its marks up to date. Any
+//! other takes a *snapshot* of its lanes' records for each save, and moves it back before each
+//! message that is unread or was lost for a temporary reason.
+//!
 //! A commit takes constant time, because it only increments a generation counter. Each mark sets
 //! its committed value aside when it first changes after that, so `encode` can produce the
 //! committed state later.
@@ -15,18 +19,19 @@
 //! subscription has resumed, the application gets `Resynced`, which warns of a possible loss.
 //! Beyond the limit on holes, neighbours merge, which can repeat a message but not lose one.
 
-use alloc::boxed::Box;
-use alloc::vec::Vec;
-use core::cmp::Ordering;
+mod sequence;
 
+use alloc::vec::Vec;
+
+use self::sequence::{Mark, Sequence};
 use super::eviction::{self, Candidate, Evicted};
-use super::lane_positions::{self, MAX_HOLES, saved_sequences};
+use super::saved::{self, is_stated, saved_sequences};
 use super::withheld::Withheld;
 use crate::NodeId;
 use crate::api::delivery::Delivery;
 use crate::api::notice::{Item, Notice, SequenceId};
 use crate::base::time::{Now, WallMs};
-use crate::collections::list::{HeapList, List};
+use crate::collections::list::List;
 use crate::collections::sorted_list::SortedList;
 use crate::inbound::record::{Span, Spans};
 use crate::wire::{LIFETIME_MS, LaneView, Positions, StationPosition};
@@ -34,91 +39,15 @@ use crate::wire::{LIFETIME_MS, LaneView, Positions, StationPosition};
 /// The most ranges of passed numbers per sequence. Further numbers stay open as holes.
 const MAX_PASSED: usize = 16;
 
+/// The holes that a position has room for.
+const MAX_HOLES: usize = 16_384;
+
 /// The holes that each sequence adds to the limit. Joining a fleet leaves one in every sequence,
 /// and so does an outage.
 const HOLES_PER_SEQUENCE: usize = 2;
 
-type Ranges = HeapList<Span>;
-
-/// The numbers of one sequence that the reader has had.
-#[derive(Clone, Debug, Default)]
-struct Mark {
-    edge: u64,
-    /// The numbers up to `edge` that the subscription still delivers after a restart.
-    holes: Ranges,
-}
-
-impl Mark {
-    /// Moves the edge to `seq`. The numbers on the way, including `seq`, become a hole.
-    fn reach(&mut self, seq: u64) {
-        if seq > self.edge {
-            self.holes.include(self.edge + 1, seq);
-            self.edge = seq;
-        }
-    }
-
-    fn pass(&mut self, seq: u64) {
-        self.reach(seq.saturating_sub(1));
-        match seq > self.edge {
-            true => self.edge = seq,
-            false => self.holes.exclude(seq),
-        }
-    }
-}
-
-#[derive(Debug)]
-struct Sequence {
-    publisher: NodeId,
-    topic: Box<str>,
-    epoch: u64,
-    read: Mark,
-    /// The value of `read` at the last commit, while `generation` is the current one.
-    committed: Mark,
-    generation: u64,
-    /// The numbers for which the application gets no item. `read` moves past them once the
-    /// application has taken the earlier ones.
-    passed: Option<Box<Ranges>>,
-    /// When its last fact expires.
-    until: WallMs,
-}
-
-impl Sequence {
-    #[inline]
-    fn compare(&self, (publisher, topic, epoch): &Key<'_>) -> Ordering {
-        if self.publisher == *publisher {
-            return (self.topic.as_bytes(), self.epoch).cmp(&(topic, *epoch));
-        }
-        // The start of an id is faster to compare as a number, and sorts alike.
-        let start = |id: &NodeId| id.as_bytes().first_chunk().copied().map(u64::from_be_bytes);
-        (start(&self.publisher), &self.publisher).cmp(&(start(publisher), publisher))
-    }
-
-    /// Moves the edge over the passed numbers that directly follow it.
-    #[inline]
-    fn absorb_passed(&mut self) {
-        while let Some(passed) = &mut self.passed
-            && let Some(&(first, last)) = passed.first_from(0)
-            && first <= self.read.edge + 1
-        {
-            passed.delete(last);
-            self.read.edge = self.read.edge.max(last);
-        }
-    }
-
-    fn holes(&self) -> usize {
-        self.read.holes.count()
-    }
-
-    /// Includes the spare capacity of the list.
-    fn memory(&self) -> usize {
-        let passed = (self.passed.as_ref()).map_or(0, |it| size_of::<Ranges>() + it.memory());
-        let holes = self.read.holes.memory() + self.committed.holes.memory();
-        size_of::<Self>() * 5 / 4 + self.topic.len() + holes + passed
-    }
-}
-
 /// A publisher, the bytes of a topic, and an epoch.
-type Key<'a> = (NodeId, &'a [u8], u64);
+pub(super) type Key<'a> = (NodeId, &'a [u8], u64);
 
 #[derive(Debug, Default)]
 pub(super) struct Marks {
@@ -133,6 +62,7 @@ pub(super) struct Marks {
     taken: u64,
     committed: u64,
     backs_proofs: bool,
+    is_snapshot: bool,
 }
 
 impl Marks {
@@ -145,13 +75,74 @@ impl Marks {
         };
         for (lane, until) in saved_sequences(now.wall, earlier) {
             let key = (lane.publisher, lane.topic.as_bytes(), lane.epoch);
-            marks.change(key, until, |mark| {
-                mark.edge = lane.seq;
-                (lane.untold.iter()).for_each(|(first, last)| mark.holes.include(*first, *last));
+            marks.restore(key, until, lane.seq, &mut lane.untold.iter().copied());
+        }
+        marks
+    }
+
+    /// Begins a snapshot. The caller restores each record, and truncates the result.
+    pub(super) fn snapshot(evicted: Evicted) -> Self {
+        Self {
+            limit: usize::MAX,
+            evicted,
+            is_snapshot: true,
+            ..Self::default()
+        }
+    }
+
+    /// Adds a sequence that counts as committed.
+    pub(super) fn restore(
+        &mut self,
+        key: Key<'_>,
+        until: WallMs,
+        edge: u64,
+        holes: &mut dyn Iterator<Item = Span>,
+    ) {
+        if is_stated(key.2) {
+            self.update(key, until, |Sequence { read, .. }, _| {
+                read.edge = edge;
+                holes.for_each(|(first, last)| read.holes.include(first, last));
             });
         }
-        marks.commit();
-        marks
+    }
+
+    /// Moves a snapshot back to just before an item that the reader has not taken.
+    pub(super) fn exclude(&mut self, item: &Item) {
+        match item {
+            Item::Fact(fact) => {
+                if let Some(epoch) = fact.epoch().filter(|_| !fact.anycast()) {
+                    self.move_before((fact.publisher(), fact.topic_bytes(), epoch), fact.seq());
+                }
+            }
+            Item::Notice(notice) => {
+                if let Notice::Skipped { of, first: seq, .. } | Notice::Unopened { of, seq, .. } =
+                    &**notice
+                {
+                    self.move_before(key(of), *seq);
+                }
+            }
+        }
+    }
+
+    /// Moves a snapshot back to just before `seq`.
+    pub(super) fn move_before(&mut self, key: Key<'_>, seq: u64) {
+        if let Some(sequence) = self.sequences.get_mut(|of| of.compare(&key)) {
+            self.holes -= sequence.holes();
+            sequence.read.move_before(seq);
+            self.holes += sequence.holes();
+        }
+    }
+
+    /// Leaves out all sequences, so that a restart repeats everything since the station offsets.
+    pub(super) fn clear(&mut self) {
+        (self.sequences, self.holes) = Default::default();
+    }
+
+    /// Forgets the sequences beyond `limit`.
+    pub(super) fn truncate(&mut self, limit: usize) {
+        if self.len() > limit {
+            self.evict(self.len() - limit);
+        }
     }
 
     /// Records an item that ends at queue position `end`. A notice needs no work from the reader,
@@ -216,9 +207,6 @@ impl Marks {
     }
 
     fn handle_notice(&mut self, now: Now, notice: &Notice, withheld: &Withheld) {
-        fn key(of: &SequenceId) -> Key<'_> {
-            (of.publisher, of.topic.as_bytes(), of.epoch)
-        }
         let until = now.wall.saturating_add(LIFETIME_MS);
         match notice {
             // A peer's backlog can still bring these numbers.
@@ -288,7 +276,7 @@ impl Marks {
         sequence.absorb_passed();
         self.holes += sequence.holes();
         if self.len() > self.limit {
-            self.evict();
+            self.evict(eviction::excess(self.len(), self.limit));
         }
         let max_holes = MAX_HOLES + HOLES_PER_SEQUENCE * self.len();
         if self.holes > max_holes {
@@ -301,23 +289,19 @@ impl Marks {
     fn merge_holes(&mut self, keep: usize) {
         for Sequence { read, .. } in self.sequences.iter_mut() {
             let count = (self.holes.saturating_sub(keep)).min(read.holes.count().saturating_sub(1));
-            let (lowest, last) = (read.holes.spans().next(), read.holes.spans().nth(count));
-            if let Some((lowest, last)) = lowest.zip(last) {
-                read.holes.include(lowest.0, last.1);
-                self.holes -= count;
-            }
+            read.holes.merge_lowest(count);
+            self.holes -= count;
         }
     }
 
     #[cold]
-    fn evict(&mut self) {
+    fn evict(&mut self, count: usize) {
         let candidates = self.sequences.iter().map(|of| {
             (
                 (&of.publisher, &of.topic),
                 Candidate::new(of.epoch, of.read.edge, of.until),
             )
         });
-        let count = eviction::excess(self.len(), self.limit);
         let mut chosen = eviction::choose(candidates, count).into_iter();
         self.sequences.retain(|sequence| {
             let is_chosen = chosen.next() == Some(true);
@@ -347,7 +331,9 @@ impl Marks {
                 true => &sequence.committed,
                 false => &sequence.read,
             };
-            (mark.edge > 0 && lane_positions::is_stated(sequence.epoch)).then_some((sequence, mark))
+            // In a snapshot, an edge of 0 says that the next run expects number 1.
+            let has_begun = mark.edge > 0 || self.is_snapshot;
+            (has_begun && is_stated(sequence.epoch)).then_some((sequence, mark))
         });
         let holes = Vec::from_iter(saved.clone().flat_map(|(_, mark)| mark.holes.spans()));
         let lanes = saved.scan(&holes[..], |holes, (sequence, mark)| {
@@ -360,12 +346,16 @@ impl Marks {
             };
             Some((lane, sequence.until))
         });
-        lane_positions::encode(lanes, self.evicted, stations, proofs)
+        saved::encode(lanes, self.evicted, stations, proofs)
     }
 
     pub(super) fn memory(&self) -> usize {
         self.sequences.iter().map(Sequence::memory).sum()
     }
+}
+
+fn key(of: &SequenceId) -> Key<'_> {
+    (of.publisher, of.topic.as_bytes(), of.epoch)
 }
 
 #[inline]

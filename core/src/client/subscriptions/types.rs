@@ -253,6 +253,3 @@ pub(crate) struct StationOffset {
     /// Everything that the station accepted before this moment has been read.
     pub(crate) read_until: Now,
 }
-
-/// A publisher, a topic and an epoch.
-pub(super) type Sequence<'a> = (NodeId, &'a str, u64);

@@ -13,14 +13,15 @@
 
 use alloc::string::String;
 
-use super::lane_positions::LanePositions;
+use super::marks::Marks;
 use crate::NodeId;
 use crate::api::delivery::Delivery;
 use crate::api::limits::fleet::{SEQUENCES, room_for};
 use crate::base::time::WallMs;
 use crate::code::UnopenedReason;
-use crate::collections::RangeSet;
 use crate::collections::btree::{Entry, TreeMap};
+use crate::collections::list::{HeapList, List};
+use crate::inbound::record::{Span, Spans};
 use crate::keyring::ACCEPT_MS;
 use crate::wire::SKEW_MS;
 
@@ -31,26 +32,12 @@ const MAX_SEQUENCES: usize = room_for(SEQUENCES);
 /// How long facts of history are withheld. By default, a distributor keeps no key for longer.
 const HISTORY_MS: u64 = ACCEPT_MS + SKEW_MS;
 
-/// The withheld numbers of one publisher, topic and epoch.
-#[derive(Debug)]
-struct Numbers {
-    open: RangeSet<4>,
-    /// The lowest number that was ever withheld. It counts once `open` has overflowed.
-    lowest: u64,
-}
-
-impl Numbers {
-    fn first(&self) -> Option<u64> {
-        match self.open.floor() {
-            0 => self.open.as_slice().first().map(|(first, _)| *first),
-            _ => Some(self.lowest),
-        }
-    }
-}
+/// The most ranges of one sequence. Beyond that, the lowest merge, and stay until they expire.
+const MAX_RANGES: usize = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Withheld {
-    sequences: TreeMap<(NodeId, String, u64), Numbers>,
+    sequences: TreeMap<(NodeId, String, u64), HeapList<Span>>,
     /// When the last of the facts expires.
     until: WallMs,
     /// Whether a later run gets expired facts too.
@@ -97,16 +84,9 @@ impl Withheld {
             self.until = self.until.max(now.saturating_add(HISTORY_MS));
         }
         if self.sequences.len() <= MAX_SEQUENCES {
-            let seq = fact.seq();
-            let numbers = self
-                .sequences
-                .entry(sequence(fact))
-                .or_insert_with(|| Numbers {
-                    open: RangeSet::default(),
-                    lowest: seq,
-                });
-            numbers.open.insert(seq, seq);
-            numbers.lowest = numbers.lowest.min(seq);
+            let numbers = self.sequences.entry(sequence(fact)).or_default();
+            numbers.include(fact.seq(), fact.seq());
+            numbers.merge_lowest(numbers.count().saturating_sub(MAX_RANGES));
         }
     }
 
@@ -116,11 +96,14 @@ impl Withheld {
         // Beyond the limit, the number of sequences records that some are not tracked.
         if (1..=MAX_SEQUENCES).contains(&self.sequences.len())
             && !fact.anycast()
-            && let Entry::Occupied(mut numbers) = self.sequences.entry(sequence(fact))
-            && numbers.get_mut().open.remove(fact.seq())
-            && numbers.get().first().is_none()
+            && let Entry::Occupied(mut entry) = self.sequences.entry(sequence(fact))
         {
-            numbers.remove();
+            let numbers = entry.get_mut();
+            numbers.exclude(fact.seq());
+            numbers.merge_lowest(numbers.count().saturating_sub(MAX_RANGES));
+            if numbers.count() == 0 {
+                entry.remove();
+            }
         }
     }
 
@@ -132,21 +115,20 @@ impl Withheld {
     }
 
     /// Moves the lane positions back to just before the facts.
-    pub(super) fn exclude_from(&self, lanes: &mut LanePositions<'_>) {
+    pub(super) fn exclude_from(&self, lanes: &mut Marks) {
         if self.sequences.len() > MAX_SEQUENCES {
             lanes.clear();
         }
         for ((publisher, topic, epoch), numbers) in &self.sequences {
-            let first = numbers.first().unwrap_or(numbers.lowest);
-            lanes.move_before((*publisher, topic, *epoch), first);
+            let first = numbers.spans().next().map_or(0, |(first, _)| first);
+            lanes.move_before((*publisher, topic.as_bytes(), *epoch), first);
         }
     }
 
     pub(super) fn memory(&self) -> usize {
-        let each = self
-            .sequences
-            .keys()
-            .map(|key| 2 * (size_of_val(key) + size_of::<Numbers>()) + key.1.capacity());
+        let each = self.sequences.iter().map(|(key, numbers)| {
+            2 * (size_of_val(key) + size_of_val(numbers)) + key.1.capacity() + numbers.memory()
+        });
         each.sum()
     }
 }

@@ -47,6 +47,15 @@ pub(crate) trait Spans: List<Span> {
         }
     }
 
+    /// Joins the lowest ranges, with the numbers between them, so that `count` fewer remain.
+    #[cfg(feature = "alloc")]
+    fn merge_lowest(&mut self, count: usize) {
+        let (lowest, last) = (self.spans().next(), self.spans().nth(count));
+        if let Some((lowest, last)) = lowest.zip(last) {
+            self.include(lowest.0, last.1);
+        }
+    }
+
     fn spans(&self) -> impl Iterator<Item = Span> + Clone {
         self.iter_from(0).copied()
     }

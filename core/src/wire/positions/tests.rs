@@ -4,6 +4,8 @@ use std::vec::Vec;
 use proptest::prelude::*;
 
 use super::*;
+use crate::collections::list::HeapList;
+use crate::inbound::record::Spans;
 use crate::{RunId, WallMs};
 
 fn lane(publisher: u8, topic: &str, epoch: u64, seq: u64) -> LanePosition {
@@ -71,10 +73,10 @@ proptest! {
         untold in prop::collection::vec(1u64..40, 0..20),
         stations in prop::collection::vec((any::<u8>(), 0u64..1 << 53), 0..5),
     ) {
-        let mut ranges = crate::collections::RangeSet::<MAX_UNREPORTED>::new(0);
-        untold.iter().for_each(|seq| ranges.insert(*seq, *seq));
+        let mut ranges = HeapList::default();
+        untold.iter().for_each(|seq| ranges.include(*seq, *seq));
         let lanes = lanes.iter().map(|(p, topic, epoch, seq)| LanePosition {
-            untold: ranges.as_slice().to_vec(),
+            untold: ranges.spans().take(MAX_UNREPORTED).collect(),
             ..lane(*p, topic, *epoch, *seq)
         });
         let stations = stations.iter().map(|(id, offset)| station(*id, *offset));
