@@ -110,16 +110,6 @@ pub struct QueueBounds {
     pub bytes: usize,
 }
 
-impl QueueBounds {
-    /// The number of slots that a queue with these limits can use.
-    pub const fn slots(&self, on_full: OnFull) -> usize {
-        match on_full {
-            OnFull::Pause => self.items.saturating_add(self.reserve),
-            OnFull::Disconnect | OnFull::Lag => self.items,
-        }
-    }
-}
-
 /// A bounded queue with one reader. See the [module documentation](self).
 #[derive(Debug)]
 pub struct ReaderQueue<T: QueueItem, S> {
@@ -138,19 +128,10 @@ pub struct ReaderQueue<T: QueueItem, S> {
 
 #[cfg(feature = "alloc")]
 impl<T: QueueItem> HeapQueue<T> {
-    /// Creates a queue whose storage grows and shrinks with its contents.
-    pub fn with_bounds(bounds: QueueBounds, on_full: OnFull) -> Self {
-        let slots = bounds.slots(on_full);
-        let bounds = QueueBounds {
-            reserve: slots - bounds.items,
-            ..bounds
-        };
-        Self::build(Ring::with_capacity(slots, usize::MAX), bounds, on_full)
-    }
-
-    /// Like `with_bounds`, but every policy has the reserve and can use it while it is paced.
+    /// Creates a queue whose storage grows and shrinks with its contents. Every policy has the
+    /// reserve, and can use it while it is paced.
     pub(crate) fn with_reserve(bounds: QueueBounds, on_full: OnFull) -> Self {
-        let ring = Ring::with_capacity(bounds.slots(OnFull::Pause), usize::MAX);
+        let ring = Ring::with_capacity(bounds.items.saturating_add(bounds.reserve), usize::MAX);
         Self::build(ring, bounds, on_full)
     }
 

@@ -54,6 +54,14 @@ fn fixed(slots: usize, shares: usize) -> HeapDedup {
     )
 }
 
+/// The number of entries charged to a publisher's quota, or 0 if quotas are disabled.
+fn held_by<S, I, C>(dedup: &Dedup<S, I, C>, signature: SignatureKey) -> u32
+where
+    C: AsRef<[u32]> + AsMut<[u32]>,
+{
+    dedup.shares.held(signature.0).unwrap_or(0)
+}
+
 #[test]
 fn an_entry_takes_75_bytes_all_in() {
     assert_eq!((size_of::<DedupSlot>(), size_of::<Bucket>()), (64, 64));
@@ -179,7 +187,7 @@ fn quota_applies_above_half_full() {
     // This publisher shares the second publisher's counter.
     assert_eq!(commit(5, 50, 99), Some(DedupFull::Share));
     assert_eq!(commit(2, 24, 0), None);
-    let held = [0, 1, 2, 3, 5].map(|publisher| dedup.held_by(signed_by(publisher, 7)));
+    let held = [0, 1, 2, 3, 5].map(|publisher| held_by(&dedup, signed_by(publisher, 7)));
     assert_eq!(held, [9, 4, 1, 0, 4]);
 }
 
@@ -204,7 +212,7 @@ fn quota_overflow_evicts_only_that_publisher() {
     assert_eq!(asked, [(1, 4), (1, 5), (1, 6), (1, 7)]);
     assert_eq!(gone, 2);
     assert!(dedup.commit(now(0, 0), new).is_ok());
-    assert_eq!(dedup.held_by(key), 3);
+    assert_eq!(held_by(&dedup, key), 3);
     // A full table evicts entries of any publisher.
     let gone = dedup.make_room(now(0, 0), DedupFull::Table, key, 16, |_, seq| seq < 8);
     assert_eq!(gone, 6);
@@ -267,7 +275,7 @@ fn a_reference_names_one_entry_and_never_another() {
     assert_eq!(dedup.entry(old), Some((3, 1)));
     assert_eq!(dedup.check(&id(1)), Some(old));
     assert_eq!(dedup.check_signature(signature(1)), Some(old));
-    assert!(dedup.forget_entry(old) && !dedup.forget_entry(old));
+    assert!(dedup.forget(&id(1)));
     assert!(!dedup.forget(&id(1)) && dedup.check_signature(signature(1)).is_none());
     let new = dedup.commit(now(0, 0), entry(&id(2), 2, 100, 0)).unwrap();
     assert_ne!(new, old);
@@ -321,7 +329,7 @@ fn memory_is_flat_under_churn_and_freed_afterwards() {
     }
     assert_eq!(dedup.len(), 0);
     assert!(dedup.memory() <= 12 * 1024, "{}", dedup.memory());
-    assert!((0..1000).all(|n| dedup.held_by(signature(n)) == 0));
+    assert!((0..1000).all(|n| held_by(&dedup, signature(n)) == 0));
 }
 
 #[test]
@@ -405,14 +413,7 @@ fn fill_is_reported_in_per_cent_and_seconds() {
     for n in 0..8 {
         assert!(dedup.commit(now(0, 0), entry(&id(n), n, 100, 0)).is_ok());
     }
-    assert_eq!(
-        (
-            dedup.fill(),
-            dedup.seconds_of_room(1),
-            dedup.seconds_of_room(0)
-        ),
-        (80, Some(2), None)
-    );
+    assert_eq!(dedup.fill(), 80);
     let empty = fixed(0, 0);
     assert_eq!((empty.fill(), empty.check(&id(1))), (100, None));
 }
@@ -574,7 +575,7 @@ fn compare(mut dedup: HeapDedup, steps: &[Step], capacity: usize, shares: u64) {
                 .iter()
                 .filter(|known| known.n % shares == publisher)
                 .count();
-            assert_eq!(dedup.held_by(signature(publisher)) as usize, held);
+            assert_eq!(held_by(&dedup, signature(publisher)) as usize, held);
         }
     }
     // Every entry expires eventually.

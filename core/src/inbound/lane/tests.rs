@@ -122,7 +122,10 @@ fn order_does_not_follow_the_faster_link() {
         latest.offer(at(3), fact(E1, 2), 0),
         OfferResult::Superseded(0)
     );
-    assert_eq!((drain(&mut latest).as_str(), latest.superseded()), ("", 1));
+    assert_eq!(
+        (drain(&mut latest).as_str(), latest.stats().superseded),
+        ("", 1)
+    );
 
     let mut arrives = lane(Mode::AsArrives);
     assert_eq!(taken(&mut arrives, 0, E1, 1), "D(e1:1)");

@@ -131,7 +131,7 @@ fn the_end_takes_no_slot() {
 
 #[test]
 fn one_lagged_per_overflow_names_the_first_loss() {
-    let mut stream: HeapQueue<TestItem> = ReaderQueue::with_bounds(
+    let mut stream: HeapQueue<TestItem> = ReaderQueue::with_reserve(
         QueueBounds {
             items: 4,
             reserve: 0,
@@ -209,7 +209,7 @@ fn pause_loses_nothing_before_its_reserve_is_spent() {
         reserve: 2,
         bytes: 100,
     };
-    let mut stream: HeapQueue<TestItem> = ReaderQueue::with_bounds(bounds, OnFull::Pause);
+    let mut stream: HeapQueue<TestItem> = ReaderQueue::with_reserve(bounds, OnFull::Pause);
     for id in 1..=5 {
         assert_eq!(stream.is_full(), id > 3);
         assert_eq!(stream.push(TestItem::fact(id)), Ok(()));
@@ -432,9 +432,10 @@ proptest! {
         steps in script(), items in 1..9usize, reserve in 0..4usize, bytes in prop_oneof![Just(1_000_000usize), 10..60usize]
     ) {
         for on_full in [OnFull::Disconnect, OnFull::Lag, OnFull::Pause] {
-            let bounds = QueueBounds { items, reserve, bytes };
-            let heap = HeapQueue::with_bounds(bounds, on_full);
-            let slots: Vec<_> = (0..bounds.slots(on_full)).map(|_| None).collect();
+            // Unless they are paced, the other policies use no reserve.
+            let used = if on_full == OnFull::Pause { reserve } else { 0 };
+            let heap = HeapQueue::with_reserve(QueueBounds { items, reserve: used, bytes }, on_full);
+            let slots: Vec<_> = (0..items + used).map(|_| None).collect();
             let fixed = ReaderQueue::new(slots.into_boxed_slice(), reserve, bytes, on_full);
             prop_assert_eq!(replay(heap, on_full, &steps), replay(fixed, on_full, &steps));
         }

@@ -22,7 +22,7 @@ fn without_dates_a_lower_epoch_takes_over_after_three_facts_and_10_s_of_silence(
     let mut lane = silent();
     assert_eq!(play(&mut lane, &[(1, E1, 1), (2, E1, 2), (9, E1, 3)]), "");
     assert_eq!(play(&mut lane, &[(10, E1, 4)]), "RST(e1 lower) D(e1:4)");
-    assert_eq!(lane.superseded(), 3);
+    assert_eq!(lane.stats().superseded, 3);
 
     let facts = [(11, E1, 5), (12, E1, 6), (13, E1, 4), (14, E1, 7)];
     assert_eq!(play(&mut silent(), &facts), "RST(e1 lower) D(e1:7)");

@@ -47,7 +47,7 @@ fn latest_only_does_not_alternate_between_old_and_new() {
             receive(&mut lane, 1000, both),
             "RST(2) D(2:2000000) D(2:2000001) D(2:2000002) D(2:2000003)"
         );
-        assert_eq!(lane.superseded(), 4);
+        assert_eq!(lane.stats().superseded, 4);
     }
 }
 
