@@ -132,6 +132,20 @@ fn queued_facts_are_not_committed() {
 }
 
 #[test]
+fn a_position_expects_an_unread_first_fact() {
+    let mut node = NodeWithStations::new(1);
+    let stream = committing(&mut node);
+    node.event(0, 1);
+    node.event_by(0, 2, 1, 8);
+    let first = take(&mut node, stream);
+    let bytes = node.client.commit(stream, &first).expect("the last one");
+    let kept = Positions::decode(&bytes).expect("its own bytes");
+    let is_other = |lane: &&tidings::wire::LanePosition| lane.publisher != first.publisher();
+    let edges = kept.lanes().iter().filter(is_other).map(|lane| lane.seq);
+    assert_eq!(Vec::from_iter(edges), [0]);
+}
+
+#[test]
 fn facts_behind_a_gap_are_not_committed() {
     let mut node = NodeWithStations::new(1);
     let stream = committing(&mut node);
