@@ -78,7 +78,7 @@ impl Org {
 
 #[test]
 fn the_commands_of_the_manual_do_what_it_says() {
-    let background = follow_manual("membership.md", "Group keys");
+    let background = follow_manual("by-hand.md", "Group keys");
     assert_eq!(background[3].out(), "for members\n");
 }
 

@@ -114,7 +114,7 @@ fn shows(text: &str, pattern: &str) -> bool {
 
 #[test]
 fn the_commands_of_the_manual_do_what_it_says() {
-    let background = follow_manual("membership.md", "Members");
+    let background = follow_manual("by-hand.md", "Members");
     assert_eq!(background[1].out(), "hello from Bob\n");
 }
 
