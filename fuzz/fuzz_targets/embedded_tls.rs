@@ -13,11 +13,11 @@ use libfuzzer_sys::fuzz_target;
 use tidings::crypto::SecretKey;
 use tidings::embedded::{Config, Node, Storage};
 use tidings::internal::fakes::{START, entropy};
+use tidings::tls::embedded::Dialler;
+use tidings::tls::{NodeKey, Tls};
 use tidings::wire::Frame;
 use tidings::{Instant, Now};
 use tidings_fuzz::harness::device::Station;
-use tidings_tls::embedded::Dialler;
-use tidings_tls::{NodeKey, Tls};
 
 const PINGS: u8 = 4;
 const RECORD_HEAD: usize = 5;

@@ -133,7 +133,9 @@ def write_examples(crate: Metadata, current: dict[str, Path]) -> None:
     name = f"released-{crate['name']}"
     itself = {"name": crate["name"], "features": list(crate["features"])}
     dependencies = [
-        each | {"path": current.get(each["name"])} for each in [*crate["dependencies"], itself]
+        each | {"path": current.get(each["name"])}
+        for each in [*crate["dependencies"], itself]
+        if each["name"] not in steps.REMOVED_CRATES
     ]
     targets = [
         table("[test]", name=f"{name}-{each['name']}", path=each["src_path"])

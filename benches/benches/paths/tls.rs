@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use bytes::BytesMut;
 use criterion::Criterion;
 use tidings::crypto::SecretKey;
-use tidings_tls::{NodeKey, Session, Tls};
+use tidings::tls::{NodeKey, Session, Tls};
 
 use crate::group;
 

@@ -9,6 +9,7 @@ use std::hint::black_box;
 use tidings::crypto::{Profile, PublicKey, Seal, SecretKey, SignError, Signer, Subkey};
 use tidings::record::{RecordDraft, Statement, Subject, Term, key_id};
 use tidings::sim::fake_signer;
+use tidings::tls::NodeKey;
 use tidings::wire::{Draft, MAX_BATCH};
 use tidings::{AccessRules, Admission, Batches, PublicationHash, StationConfig, Verification};
 use tidings_benches::attack::{Victim, strangers};
@@ -17,7 +18,6 @@ use tidings_benches::fixtures::{
     Facts, Key, START, TOPIC, after, batched, draft, key, payload, period, realm, resigned, view,
 };
 use tidings_benches::reader::{PER_READ, Reader, Setup};
-use tidings_tls::NodeKey;
 
 /// Events per workload, with and without Ed25519.
 const FEW: usize = 32;

@@ -1,4 +1,4 @@
-//! A C interface to [`tidings_tls::Endpoint`], a client without I/O, so that a C program can
+//! A C interface to [`tidings::Endpoint`], a client without I/O, so that a C program can
 //! publish and subscribe from its own event loop. It has caller-owned buffers and no callbacks.
 //!
 //! `include/tidings.h` is generated from these sources. Its first comment states the contract that

@@ -3,12 +3,13 @@
 //! joins a private realm.
 
 use tidings::crypto::SecretKey;
+use tidings::endpoint::{Endpoint, Settings};
+use tidings::internal::endpoint as internal;
+use tidings::tls::NodeKey;
 use tidings::{Batches, ClientConfig, Duration, Entropy, NodeId, Now};
 use tidings_common::files::NodeConfig;
 use tidings_common::internal::{granted_settings, parse_target};
 use tidings_common::{Clock, Target, generate_seeds};
-use tidings_tls::endpoint::{Endpoint, Settings};
-use tidings_tls::{NodeKey, internal};
 
 use crate::failure::{Failure, Result};
 use crate::{TidingsConfig, TidingsNodeId};

@@ -5,12 +5,12 @@
 use std::collections::BTreeMap;
 use std::mem::MaybeUninit;
 
+use tidings::Endpoint;
+use tidings::internal::endpoint::{Event, Plumbing};
 use tidings::{
     Action, Binding, Instant, Misuse, Now, Outcome, Publish, StationRef, Subscribe, SubscriptionId,
     Ticket,
 };
-use tidings_tls::Endpoint;
-use tidings_tls::internal::{Event, Plumbing};
 
 use crate::failure::{EMPTY, Failure, Result, STALE, TOO_SMALL};
 use crate::stream::Stream;

@@ -13,11 +13,12 @@ use embedded_io_async::{ErrorKind, ErrorType, Read, Write};
 use serde_json::json;
 use tidings::embedded::LaneItem;
 use tidings::embedded::{Config, Event, Node, Notice, Refusal, Sources, Storage};
+use tidings::tls::NodeKey;
+use tidings::tls::embedded::Dialler;
 use tidings::wire::cbor::{Reader, Writer};
 use tidings::{Duration, Instant, Now, RealmId, WallMs};
 use tidings_common::{StationAddress, files::load_key, generate_key, generate_seeds};
 use tidings_embedded::{Channel, Clock, Driver, Transport};
-use tidings_tls::{NodeKey, embedded::Dialler};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
 

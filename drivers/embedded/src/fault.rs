@@ -20,7 +20,7 @@ pub enum Fault {
     Link(LinkError),
     /// TLS has failed.
     #[cfg(feature = "tls")]
-    Tls(tidings_tls::TlsFault),
+    Tls(tidings::tls::TlsFault),
 }
 
 impl fmt::Display for Fault {

@@ -1,9 +1,9 @@
-//! Encrypts an embedded node's link with TLS, by placing a session of `tidings_tls::embedded`
+//! Encrypts an embedded node's link with TLS, by placing a session of `tidings::tls::embedded`
 //! between the transport and the node.
 
 use tidings::embedded::{AsSigner, Node};
+use tidings::tls::embedded::{Dialler, Session};
 use tidings::{Instant, NodeId, Now};
-use tidings_tls::embedded::{Dialler, Session};
 
 use crate::channel::Steps;
 use crate::{Channel, Clock, Driver, Fault, Transport};

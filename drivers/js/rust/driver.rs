@@ -14,6 +14,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tidings::code::{PublishRefusal, UnopenedReason};
+use tidings::endpoint::{Endpoint, Reservation, Step};
+use tidings::internal::endpoint::Plumbing as _;
+use tidings::tls::TlsFaults;
 use tidings::{Action, Client, Instant, Now, Outcome, Ready};
 use tidings_common::internal::endpoint_settings;
 use tidings_common::node::{self as steps, Context};
@@ -21,9 +24,6 @@ use tidings_common::requests::NodeHandle;
 use tidings_common::{
     ClientRef, Clock, EpochFile, NodeError, NodeSettings, generate_seeds, timeouts,
 };
-use tidings_tls::TlsFaults;
-use tidings_tls::endpoint::{Endpoint, Reservation, Step};
-use tidings_tls::internal::Plumbing as _;
 
 use crate::bridge::Sockets;
 use crate::line::Calls;

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeMap;
 
+use tidings::endpoint::Endpoint;
+use tidings::internal::endpoint::Plumbing as _;
 use tidings::internal::node::{LineEvent, Mode, Offered, Op};
 use tidings::{Accepted, Now, Outcome, Publish, Refusal, Ticket};
 use tidings_common::NodeError;
 use tidings_common::node::line::Warning;
 use tidings_common::node::{self as steps, Driver as _};
-use tidings_tls::endpoint::Endpoint;
-use tidings_tls::internal::Plumbing as _;
 use wasm_bindgen::prelude::*;
 
 use crate::driver::Driver;

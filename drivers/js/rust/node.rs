@@ -8,13 +8,13 @@
 use std::time::Duration;
 
 use js_sys::{Array, Uint8Array};
+use tidings::internal::endpoint::Plumbing as _;
 use tidings::internal::node::{FinishPhase, Mode, Op};
 use tidings::{Client, LinkState, Publish, StationRef};
 use tidings_common::NodeError;
 use tidings_common::files::NodeConfig;
 use tidings_common::node::{self as steps, Driver as _, Log};
 use tidings_common::requests::NodeHandle;
-use tidings_tls::internal::Plumbing as _;
 use wasm_bindgen::prelude::*;
 
 use crate::bridge::{Sockets, warn};

@@ -17,13 +17,13 @@ use std::time::Duration;
 use mio::event::{Event, Source};
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
+use tidings::tls::{Session, Tls, TlsFault, TlsFaults};
 use tidings::{Action, Now, StationRef};
 use tidings_common::{
     Clock, ConnectionCounts, ConnectionLimiter, ConnectionPermit, Connections, Dial, Hosted,
     IoCounters, PeerTable, RejectedConnections, Reporter, StartError, StationAddress, Step,
     Transport, dial_failure, tcp, timeouts,
 };
-use tidings_tls::{Session, Tls, TlsFault, TlsFaults};
 
 use crate::socket::EdgeTriggered;
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use mio::net::TcpListener;
 use mio::{Registry, Token};
+use tidings::tls::TlsFaults;
 use tidings::{
     ConfigError, DeadLetter, NodeId, Now, RealmId, RealmInfo, Station, StationStatus, TopicInfo,
 };
@@ -18,7 +19,6 @@ use tidings_common::{
     ConnectionCounts, IoCounters, PeerAddress, PeerError, RejectedConnections, ResolverThread,
     StartError, StationSettings, StoreMessage, tcp, timeouts,
 };
-use tidings_tls::TlsFaults;
 
 use crate::poll_driver::PollDriver;
 use crate::thread::{SOCKETS, Shared};

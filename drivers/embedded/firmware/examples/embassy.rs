@@ -9,9 +9,9 @@ use embassy_sync::channel::DynamicReceiver;
 use embassy_time::{Instant, Timer};
 use embedded_io_async::{ErrorKind, Read, Write};
 use tidings::embedded::{Event, Node, Refusal};
+use tidings::tls::embedded::Dialler;
 use tidings::{NodeId, Now, RealmId, WallMs};
 use tidings_embedded::{Clock, Driver, Transport};
-use tidings_tls::embedded::Dialler;
 
 /// `station` and `address` are those of the invitation. `dialler` and `node` have the invited key.
 /// Each reading is a CBOR value.

@@ -5,9 +5,9 @@
 
 use tidings::crypto::SecretKey;
 use tidings::embedded::Node;
+use tidings::tls::NodeKey;
+use tidings::tls::embedded::{Dialler, Session};
 use tidings::{Duration, NodeId, Now};
-use tidings_tls::NodeKey;
-use tidings_tls::embedded::{Dialler, Session};
 
 use crate::heap;
 use crate::host::log;

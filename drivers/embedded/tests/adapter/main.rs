@@ -11,10 +11,10 @@ use network::{Network, Port, station_key};
 use tidings::code::{CloseReason, OutcomeCode};
 use tidings::crypto::SecretKey;
 use tidings::embedded::{Config, Event, Node, Refusal, Sources, Storage, SubscriptionId};
+use tidings::tls::embedded::Dialler;
+use tidings::tls::{NodeKey, TlsFault};
 use tidings::{Duration, Entropy, LinkError, NodeId, Publish, RealmId};
 use tidings_embedded::{Channel, Clock, Driver, Fault, Local, Tls};
-use tidings_tls::embedded::Dialler;
-use tidings_tls::{NodeKey, TlsFault};
 
 const TOPIC: &str = "plant/count";
 /// The number of waits after which a turn is dropped.

@@ -9,11 +9,11 @@ use embedded_io_async::{ErrorKind, ErrorType, Read, Write};
 use tidings::code::CloseReason;
 use tidings::crypto::SecretKey;
 use tidings::pump::LinkIo;
+use tidings::tls::{NodeKey, Session, Tls};
 use tidings::{
     Binding, Duration, Entropy, Instant, LinkEvent, Now, Seed, Station, StationConfig, WallMs,
 };
 use tidings_embedded::{Clock, Transport};
-use tidings_tls::{NodeKey, Session, Tls};
 
 /// The most bytes of one write, and the most that wait for the station.
 const SEGMENT: usize = 97;

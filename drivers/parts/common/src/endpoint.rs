@@ -31,12 +31,12 @@ mod files;
 
 use std::sync::mpsc::channel;
 
-use tidings::keyring::PULL_PATIENCE;
-use tidings::{Answer, Now, Question};
-pub use tidings_tls::endpoint::{
+pub use tidings::endpoint::{
     Address, Endpoint, Error, Reservation, Settings, Step, Store, Submission,
 };
-use tidings_tls::internal::{Resolve, resolve_with};
+use tidings::internal::endpoint::{Resolve, resolve_with};
+use tidings::keyring::PULL_PATIENCE;
+use tidings::{Answer, Now, Question};
 
 pub use self::files::Files;
 use crate::files::{FileError, NodeConfig};

@@ -6,7 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use tidings::ConfigError;
-use tidings_tls::ConfigFault;
+use tidings::tls::ConfigFault;
 
 use crate::{EpochFileError, open_files};
 

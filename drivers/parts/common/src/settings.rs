@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use tidings::crypto::{SecretKey, Signer};
 use tidings::diagnostic::Diagnostic;
+use tidings::tls::{NodeKey, Tls};
 use tidings::{Batches, Client, ClientConfig, ConfigError, Group, Station, StationConfig};
-use tidings_tls::{NodeKey, Tls};
 
 use self::for_tokio::DriverOptions;
 use crate::files::epoch::LateClaim;

@@ -14,7 +14,7 @@ pub const LOOK_UP: Duration = Duration::from_millis(10);
 /// How long a TLS handshake may take. The link handshake after it has another 30 s.
 ///
 /// A node allows longer after this has ended an attempt, and a station while it has room.
-pub const TLS_HANDSHAKE: Duration = tidings_tls::internal::HANDSHAKE_TIMEOUT;
+pub const TLS_HANDSHAKE: Duration = tidings::internal::endpoint::HANDSHAKE_TIMEOUT;
 
 /// How long closing a node or a station waits for its links to close.
 pub const CLOSE: Duration = Duration::from_secs(2);

@@ -25,9 +25,9 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use tidings::crypto::SecretKey;
+use tidings::tls::TlsFaults;
 use tidings::{Group, GroupId, Item, Outcome, Publish, Refusal, StationStatus, Subscribe};
 use tidings_common::{ConnectionCounts, IoCounters, Resolver, StationSettings};
-use tidings_tls::TlsFaults;
 
 pub use cases::*;
 

@@ -6,8 +6,8 @@ use std::net::TcpStream;
 
 use bytes::{Buf, BytesMut};
 use tidings::link::Binding;
+use tidings::tls::{NodeKey, Session, Tls};
 use tidings::wire::{FrameSplit, Role, next_frame};
-use tidings_tls::{NodeKey, Session, Tls};
 
 use crate::kit::{id, key};
 

@@ -1,7 +1,7 @@
 //! Which publications share a signature.
 
+use tidings::tls::NodeKey;
 use tidings::{Batches, Outcome};
-use tidings_tls::NodeKey;
 use tidings_tokio::{Node, NodeBuilder};
 
 use crate::common::{fact, key, number, numbered, open, station, subscribe, up};

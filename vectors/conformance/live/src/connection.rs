@@ -15,6 +15,7 @@ use bytes::{Buf, BytesMut};
 use tidings::code::{CloseReason, OutcomeCode};
 use tidings::crypto::Signer;
 use tidings::link::{HandshakeStep, Link, LinkSettings};
+use tidings::tls::Session;
 use tidings::wire::capability::HISTORY;
 use tidings::wire::{
     Credit, CreditLimits, DEFAULT_MAX_FRAME, Event, Frame, FrameSplit, NUMBER_LIMIT, PREFIX, Phase,
@@ -22,7 +23,6 @@ use tidings::wire::{
 };
 use tidings::{Binding, NodeId, WallMs};
 use tidings_common::{Clock, Socket, Transport, would_block};
-use tidings_tls::Session;
 
 use crate::noise::Noise;
 use crate::rules::{Blame, broken};

@@ -4,8 +4,8 @@
 use serde_json::Value;
 use tidings::WallMs;
 use tidings::crypto::Signer;
+use tidings::tls::NodeKey;
 use tidings::wire::{Challenge, DEFAULT_MAX_FRAME, Frame, HANDSHAKE_CAP};
-use tidings_tls::NodeKey;
 
 use crate::connection::Connection;
 use crate::establish::establish;

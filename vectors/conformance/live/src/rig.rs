@@ -14,10 +14,10 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidings::RunId;
 use tidings::crypto::{Profile, SignError, Signer};
+use tidings::tls::{NodeKey, Tls};
 use tidings::wire::capability::{BATCH, CREDIT, HISTORY};
 use tidings::wire::{DEFAULT_MAX_FRAME, Frame, Position, ResumeOutcome, Role, SubscribePaced};
 use tidings_common::would_block;
-use tidings_tls::{NodeKey, Tls};
 
 use crate::connection::{Connection, Offer};
 use crate::facts::{self, Facts};

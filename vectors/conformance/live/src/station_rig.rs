@@ -11,13 +11,13 @@ use std::sync::mpsc;
 
 use tidings::WallMs;
 use tidings::crypto::SecretKey;
+use tidings::tls::{NodeKey, Tls};
 use tidings::wire::capability::{BATCH, CREDIT, HISTORY, RUNS};
 use tidings::wire::{
     CreditLimits, DEFAULT_MAX_FRAME, Frame, Pace, Position, Publish, Role, Route, Subscribe,
     SubscribePaced,
 };
 use tidings_common::StationAddress;
-use tidings_tls::{NodeKey, Tls};
 
 use crate::connection::{Connection, Offer};
 use crate::facts::{self, Facts};

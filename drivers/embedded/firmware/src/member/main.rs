@@ -31,7 +31,7 @@ use line::Line;
 use node::STATION;
 use orders::Orders;
 use tidings::Action;
-use tidings_tls::endpoint::{Step, Store};
+use tidings::endpoint::{Step, Store};
 
 const HEAP_BYTES: usize = 180 * 1024;
 

@@ -3,8 +3,8 @@
 use alloc::boxed::Box;
 
 use tidings::crypto::SecretKey;
+use tidings::endpoint::{Address, Endpoint, Settings};
 use tidings::{Duration, Entropy, Group, KeyId, NodeId, Now, RealmId, StationRef, Token};
-use tidings_tls::endpoint::{Address, Endpoint, Settings};
 
 use crate::board::{self, Uart};
 use crate::host::{self, fail};

@@ -7,8 +7,8 @@
 use alloc::format;
 use alloc::string::String;
 
+use tidings::endpoint::{Endpoint, Error};
 use tidings::{Item, Now, RealmId, Sources, Start, Subscribe, SubscriptionId};
-use tidings_tls::endpoint::{Endpoint, Error};
 
 use crate::host::{fail, log};
 use crate::node::REALM;

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use tidings::endpoint::{Endpoint, Reservation, Store};
+use tidings::internal::endpoint::Plumbing;
 use tidings::{Now, Subscribe, SubscriptionId};
-use tidings_tls::endpoint::{Endpoint, Reservation, Store};
-use tidings_tls::internal::Plumbing;
 
 use crate::files::FileError;
 use crate::files::checkpoint_file::cache_only_small_checkpoints;

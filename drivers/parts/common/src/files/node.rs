@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tidings::crypto::SecretKey;
+use tidings::internal::endpoint::RESEND_FOR;
+use tidings::tls::NodeKey;
 use tidings::{ClientConfig, ClientLimits, Group, KeyId, NodeId, RealmId, topic};
 use tidings_json::Invitation;
-use tidings_tls::NodeKey;
-use tidings_tls::internal::RESEND_FOR;
 
 use super::grants::GrantSource;
 use super::group_keys::load_group_keys;

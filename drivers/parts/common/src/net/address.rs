@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::thread;
 
 use tidings::NodeId;
-use tidings_tls::{Session, Tls, TlsFault};
+use tidings::tls::{Session, Tls, TlsFault};
 
 use crate::secrets::shown_address;
 
@@ -202,9 +202,9 @@ impl StationAddress {
 
     /// The same address for an endpoint, whose driver resolves the host.
     #[cfg(feature = "files")]
-    pub(crate) fn for_endpoint(&self) -> tidings_tls::endpoint::Address {
+    pub(crate) fn for_endpoint(&self) -> tidings::endpoint::Address {
         let (host, port) = self.host_and_port();
-        tidings_tls::internal::address(host, port, self.pin.filter(|_| self.secure))
+        tidings::internal::endpoint::address(host, port, self.pin.filter(|_| self.secure))
     }
 
     /// What to dial, for a program that makes its own connections.

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use tidings::internal::endpoint::LONGEST_TIMEOUT;
+use tidings::tls::TlsFault;
 use tidings::{Binding, Instant, Now};
-use tidings_tls::TlsFault;
 
 use crate::{Socket, Transport, dial_failure, timeouts, would_block};
 

@@ -18,8 +18,8 @@ use std::time::Duration;
 
 use tidings::code::CloseReason;
 use tidings::internal::DialStage;
+use tidings::tls::{TlsFault, TlsFaults};
 use tidings::{Action, Instant, LinkEvent, LinkId, Now, Ready, StationRef, soonest};
-use tidings_tls::{TlsFault, TlsFaults};
 
 use crate::net::ready_queue::ReadyQueue;
 use crate::{

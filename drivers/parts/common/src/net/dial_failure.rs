@@ -9,7 +9,7 @@
 use std::io::{self, ErrorKind};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use tidings_tls::TlsFault;
+use tidings::tls::TlsFault;
 
 const CODES: [(ErrorKind, &str); 4] = [
     (ErrorKind::ConnectionRefused, "connection_refused"),

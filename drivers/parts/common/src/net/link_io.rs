@@ -19,8 +19,8 @@ use std::time::Duration;
 use bytes::BytesMut;
 use tidings::code::CloseReason;
 use tidings::pump::{LinkIo, Machine};
+use tidings::tls::TlsFault;
 use tidings::{Instant, Intake, LinkId, Now, soonest};
-use tidings_tls::TlsFault;
 
 use self::coalescing::Coalescing;
 use crate::net::transport::SLICES;

@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use bytes::BytesMut;
 use tidings::Binding;
 use tidings::internal::node::is_tls_alert;
-use tidings_tls::{Session, TlsFault};
+use tidings::tls::{Session, TlsFault};
 
 use crate::ConnectionPermit;
 

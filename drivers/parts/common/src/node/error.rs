@@ -7,11 +7,11 @@ use std::{fmt, io};
 
 use tidings::code::SubscribeRefusal;
 use tidings::outbox::Cause;
+use tidings::tls::{TlsFault, TlsFaults};
 use tidings::wire::{PayloadError, PositionsFault};
 use tidings::{
     Client, ClientStatus, Item, LinkStatus, NotAccepted, Notice, Refusal, Refused, SubscriptionId,
 };
-use tidings_tls::{TlsFault, TlsFaults};
 
 use crate::net::dial_failure;
 use crate::{AddressError, StartError, WaitError};

@@ -40,8 +40,8 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 pub use tidings::internal::node::{FINISH, LASTING};
+use tidings::tls::TlsFaults;
 use tidings::{Client, Group, Now, RealmId};
-use tidings_tls::TlsFaults;
 
 pub use self::bindings::{ErrorKind, call, call_failure, is_answer_sent, service_accepted};
 use self::failures::FailureLog;

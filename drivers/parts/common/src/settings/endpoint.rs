@@ -2,7 +2,7 @@
 //! their own I/O.
 
 use tidings::WallMs;
-use tidings_tls::endpoint::Settings;
+use tidings::endpoint::Settings;
 
 use super::NodeSettings;
 use crate::{NodeError, StationAddress, random};
@@ -17,7 +17,7 @@ pub fn endpoint_settings(node: NodeSettings) -> Settings {
         .map(StationAddress::for_endpoint)
         .collect();
     let config = node.config.allow_local(is_local);
-    let mut settings = tidings_tls::internal::settings(node.key, config, addresses)
+    let mut settings = tidings::internal::endpoint::settings(node.key, config, addresses)
         .random_source(random::fresh_bytes);
     if let Some(realm) = node.context.realm {
         settings = settings.realm(realm);

@@ -47,7 +47,7 @@ impl NodeSettings {
     #[cfg(feature = "files")]
     pub fn simulated(
         simulation: Arc<dyn Simulation>,
-        key: tidings_tls::NodeKey,
+        key: tidings::tls::NodeKey,
         config: tidings::ClientConfig,
         targets: Vec<crate::StationAddress>,
         groups: Vec<tidings::Group>,

@@ -3,7 +3,7 @@
 //!
 //! The attacker sits between the two and passes their messages on, uses the station's own key, or
 //! announces an oversized frame. These cases use real sockets. `core/tests/link/attacks` and
-//! `drivers/tls/tests` have further attacks.
+//! `tests/tls_attacks.rs` have further attacks.
 
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;

@@ -8,8 +8,8 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
+use tidings::tls::TlsFault;
 use tidings_common::StationSettings;
-use tidings_tls::TlsFault;
 
 use super::connection_limits::ends;
 use crate::Driver;

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use socket2::{Domain, Socket, Type};
 use tidings::code::HandshakeRefusal;
+use tidings::tls::TlsFault;
 use tidings::wire::{Frame, Hello, Phase, Role};
 use tidings_common::{ConnectionLimits, LimitReached};
-use tidings_tls::TlsFault;
 
 use crate::Driver;
 use crate::kit::{Kit, TIMEOUT, fails, host, key, until};

@@ -13,9 +13,9 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
 use tidings::code::{DiagnosticCode, EndReason};
+use tidings::tls::TlsFault;
 use tidings::{Item, Notice, OnFull, RealmId, Sources, StationLimits, Subscribe};
 use tidings_common::{Handlers, NodeError, StationSettings, generate_key};
-use tidings_tls::TlsFault;
 
 use super::extended_driver::ExtendedDriver;
 use crate::kit::{Kit, TIMEOUT, host, key, number, numbered, open, until};

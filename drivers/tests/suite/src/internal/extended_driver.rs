@@ -9,9 +9,9 @@ use std::time::Duration;
 use tidings::code::EndReason;
 use tidings::crypto::SecretKey;
 use tidings::diagnostic::Diagnostic;
+use tidings::tls::TlsFaults;
 use tidings::{ClientStatus, NodeId, Subscribe, SubscriptionStatus};
 use tidings_common::{Handlers, NodeError};
-use tidings_tls::TlsFaults;
 
 use crate::Driver;
 

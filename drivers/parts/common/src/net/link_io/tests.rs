@@ -4,8 +4,8 @@ use super::*;
 use crate::net::transport::tests::{Pipe, ends, sessions};
 use crate::{StationParts, StationSettings};
 use tidings::crypto::SecretKey;
+use tidings::tls::Session;
 use tidings::{LinkEvent, WallMs};
-use tidings_tls::Session;
 
 fn second(n: u64) -> Now {
     Now::new(Instant::from_millis(n * 1000), WallMs::new(0))

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::*;
 use tidings::crypto::SecretKey;
-use tidings_tls::{NodeKey, Tls};
+use tidings::tls::{NodeKey, Tls};
 
 /// One direction.
 #[derive(Debug, Default)]

@@ -10,8 +10,8 @@
 use std::path::{Path, PathBuf};
 
 use tidings::LinkError;
+use tidings::tls::TlsFault;
 use tidings_json::Invitation;
-use tidings_tls::TlsFault;
 
 use super::grants::join_granted_group;
 use super::wait::{self, Wait};

@@ -9,8 +9,8 @@
 
 use std::time::Duration;
 
+use tidings::tls::TlsFaults;
 use tidings::{Client, Instant, Refusal};
-use tidings_tls::TlsFaults;
 
 use super::{Context, Driver, LASTING, Log, Subject};
 use crate::formats::times;

@@ -17,8 +17,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde::Serialize;
+use tidings::endpoint::{Endpoint, Step};
 use tidings::{Client, Instant, Now, Publish, Refusal, outbox};
-use tidings_tls::endpoint::{Endpoint, Step};
 
 use super::drain::Drain;
 use super::host::{Access, Host};

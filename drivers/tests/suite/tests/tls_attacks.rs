@@ -20,8 +20,8 @@ use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection, version};
 use tidings::Binding;
 use tidings::crypto::{Profile, SecretKey, SignError, Signer};
+use tidings::tls::{ALPN, NodeKey, Session, Tls, TlsFault};
 use tidings_suite::help::AnyKey;
-use tidings_tls::{ALPN, NodeKey, Session, Tls, TlsFault};
 
 /// The key seed of each party.
 const NODE: u8 = 1;
