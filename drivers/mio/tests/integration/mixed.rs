@@ -62,24 +62,3 @@ fn nodes_of_both_drivers_meet_at_stations_of_either_over_tls_and_plain() {
     }
     runtime.shutdown_timeout(Duration::from_secs(1));
 }
-
-#[test]
-#[cfg(feature = "files")]
-fn only_tokio_opens_a_node_with_a_connector() {
-    let builder = || {
-        let builder = tidings_tokio::Node::builder(key(2)).station("tcp://127.0.0.1:0");
-        builder
-            .unwrap()
-            .connector(|_, _| async { Ok(tokio::io::empty()) })
-    };
-    let now = tidings_common::Clock::start().now();
-    for error in [
-        tidings_mio::Node::open(builder()).unwrap_err(),
-        tidings_common::endpoint::open(builder(), now).unwrap_err(),
-    ] {
-        assert!(
-            error.to_string().contains("only with tidings-tokio"),
-            "{error}"
-        );
-    }
-}

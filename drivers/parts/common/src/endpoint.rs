@@ -86,7 +86,6 @@ pub fn renew(node: &mut Endpoint, target: impl Into<Target>, now: Now) -> Result
 /// Also returns what an outbox needs.
 pub(crate) fn start(target: Target, now: Now) -> Result<(Endpoint, Files, Context), NodeError> {
     let (context, mut node) = target.settings()?.split_context();
-    node.refuse_connector()?;
     (node.context.grant, node.context.realm) = (context.grant.clone(), context.realm);
     let (epochs, resolver) = (node.take_epochs()?, Box::new(node.resolver_thread()));
     let settings = resolve_with(

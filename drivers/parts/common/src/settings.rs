@@ -5,7 +5,7 @@
 
 #[cfg(feature = "files")]
 pub(crate) mod endpoint;
-mod for_tokio;
+mod simulated;
 
 use std::any::Any;
 use std::path::PathBuf;
@@ -17,7 +17,6 @@ use tidings::diagnostic::Diagnostic;
 use tidings::tls::{NodeKey, Tls};
 use tidings::{Batches, Client, ClientConfig, ConfigError, Group, Station, StationConfig};
 
-use self::for_tokio::DriverOptions;
 use crate::files::epoch::LateClaim;
 use crate::simulation::Simulation;
 use crate::{
@@ -41,7 +40,6 @@ pub struct NodeSettings {
     pub(crate) groups: Vec<Group>,
     resolver: ResolverThread,
     reporter: Reporter,
-    driver_options: Option<DriverOptions>,
     simulation: Option<Arc<dyn Simulation>>,
 }
 
@@ -89,7 +87,6 @@ impl NodeSettings {
             groups: Vec::new(),
             resolver: ResolverThread::default(),
             reporter: Reporter::default(),
-            driver_options: None,
             simulation: None,
         }
     }
@@ -191,7 +188,6 @@ impl NodeSettings {
     /// [`StartError`].
     #[doc(hidden)]
     pub fn build(mut self) -> Result<NodeParts, StartError> {
-        self.refuse_connector()?;
         if self.targets.is_empty() {
             return Err(StartError::NoStation);
         }

@@ -261,8 +261,8 @@ async fn a_commit_reaches_the_file_while_the_reader_lives_and_a_failure_is_retur
 fn a_builder_has_the_same_defaults_as_an_address() {
     let address = "tcp://127.0.0.1:1";
     let builder = Node::builder(key(2)).station(address).unwrap();
-    for target in [Target::from(builder), Target::from(address)] {
-        let settings = format!("{:?}", target.settings().unwrap());
+    let of_address = Target::from(address).settings().unwrap();
+    for settings in [format!("{builder:?}"), format!("{of_address:?}")] {
         for default in ["order_timeout: 2s", "resend_for: Some(300s)"] {
             assert!(settings.contains(default), "{settings}");
         }

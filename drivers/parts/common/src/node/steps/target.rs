@@ -29,7 +29,7 @@ use crate::{NodeError, NodeSettings, StationAddress, WaitError};
 /// | The output of `tidings invite --json`, or the path of a file with it | the invitation's key, stations and group |
 /// | A station's address, such as `tcp://127.0.0.1:7400` | a fresh key, and that station |
 /// | A [`NodeConfig`] | what it says, as for a file |
-/// | [`NodeSettings`], or tokio's `NodeBuilder` | those settings |
+/// | [`NodeSettings`] | those settings |
 ///
 /// A text is an invitation if it starts with `{`. Otherwise it is an address if it contains `://`
 /// or ends in `:PORT`, and else a path.
