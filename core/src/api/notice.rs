@@ -149,13 +149,14 @@ pub enum Notice {
         /// The last missing number.
         last: u64,
     },
-    /// A station refused the subscription, or withdrew it. If a limit was the cause, its value is
-    /// in the subscription's status, as `refused_at_limit`.
+    /// A station refused the subscription, or withdrew it.
     SubscriptionRefused {
         /// The station that refused.
         station: StationRef,
         /// The station's reason.
         reason: SubscribeRefusal,
+        /// The station's limit, if one was the cause.
+        limit: Option<u64>,
     },
     /// Two processes publish with one key.
     TwoCounters {
@@ -423,7 +424,9 @@ impl fmt::Display for Notice {
                     "the facts of publisher {publisher} are not delivered ({reason}: {means})"
                 )
             }
-            Self::SubscriptionRefused { station, reason } => {
+            Self::SubscriptionRefused {
+                station, reason, ..
+            } => {
                 write!(f, "by station {} ({reason})", station.0)
             }
             Self::TwoCounters { .. } => f.write_str("two processes publish with one key"),

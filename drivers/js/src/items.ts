@@ -73,6 +73,8 @@ export interface Notice {
   readonly first?: number;
   readonly last?: number;
   readonly count?: number;
+  /** The station's limit behind a refused subscription. */
+  readonly limit?: number;
   readonly missed?: number;
   readonly notices?: number;
   readonly publishers?: number;

@@ -101,9 +101,16 @@ pub(crate) fn put_notice(object: &mut Object<'_>, notice: &Notice, stations: &[S
             object.put_hex("publisher", publisher.as_bytes());
             object.put("reason", reason.text());
         }
-        Notice::SubscriptionRefused { station, reason } => {
+        Notice::SubscriptionRefused {
+            station,
+            reason,
+            limit,
+        } => {
             object.put("station", station_name(*station, stations));
             object.put("reason", reason.text());
+            if let Some(limit) = limit {
+                object.put("limit", limit);
+            }
         }
         Notice::Unopened {
             of,

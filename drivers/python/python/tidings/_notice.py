@@ -42,6 +42,8 @@ class Notice:
     first: int | None = None
     last: int | None = None
     count: int | None = None
+    limit: int | None = None
+    """The station's limit behind a refused subscription."""
     missed: int | None = None
     notices: int | None = None
     publishers: int | None = None

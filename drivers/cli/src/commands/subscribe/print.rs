@@ -46,8 +46,6 @@ pub(crate) struct Printer {
     began: WallMs,
     /// Reasons whose advice has already been printed.
     advised: BTreeSet<&'static str>,
-    /// The station's limit behind the next notice, if that is a refusal.
-    pub(super) limit: Option<u64>,
 }
 
 impl Printer {
@@ -70,7 +68,6 @@ impl Printer {
             interrupted: None,
             began: WallMs::new(format::now()),
             advised: BTreeSet::new(),
-            limit: None,
         }
     }
 
@@ -101,10 +98,6 @@ impl Printer {
             let start = out.len();
             json::write_notice(out, notice, &self.stations);
             self.escape_json(out, start);
-            if let Some(limit) = self.limit.take() {
-                out.truncate(out.len() - "}\n".len());
-                out.extend(format!(",\"limit\":{limit}}}\n").bytes());
-            }
         } else if let (Notice::Tally { proof }, Some(held)) = (notice, &mut self.held_proofs) {
             held.insert(proof.publisher, *proof);
         } else {
@@ -267,9 +260,13 @@ impl Printer {
                 let of = sequence(of);
                 format!("{code}: numbers {first} to {last} did not arrive in time, {of}")
             }
-            Notice::SubscriptionRefused { station, reason } => {
+            Notice::SubscriptionRefused {
+                station,
+                reason,
+                limit,
+            } => {
                 let why = means(reason.text(), reason.explain().means);
-                let why = match self.limit.take() {
+                let why = match *limit {
                     Some(limit) => why.replace("(`limit`)", &format!("(limit {})", count(limit))),
                     None => why,
                 };
@@ -348,7 +345,6 @@ mod tests {
             interrupted: None,
             began: WallMs::new(NOON),
             advised: BTreeSet::new(),
-            limit: None,
         }
     }
 

@@ -316,11 +316,11 @@ impl<'a> Reader<'a> {
                 log(notice);
             }
             Item::Notice(notice) => {
-                if let Notice::SubscriptionRefused { station, reason } = *notice {
+                if let Notice::SubscriptionRefused {
+                    station, reason, ..
+                } = *notice
+                {
                     self.refused_by_station = true;
-                    let status = self.subscription.status();
-                    let status = status.filter(|status| status.refused == Some(reason));
-                    self.printer.limit = status.and_then(|status| status.refused_at_limit);
                     self.handle_refusal(station, reason);
                 }
                 self.audit.notice(&notice);
