@@ -5,9 +5,13 @@
 
 #[cfg(feature = "alloc")]
 mod call;
+#[cfg(feature = "alloc")]
+mod dial;
 
 #[cfg(feature = "alloc")]
 pub use call::{ConfigError, Misuse, Refusal, Refused};
+#[cfg(feature = "alloc")]
+pub use dial::DialFailure;
 
 use core::fmt;
 

@@ -501,7 +501,10 @@ impl Links {
                 links: configured.links,
                 last_end: configured.last_end,
                 last_error: configured.last_error,
-                dial_failure: configured.dial_failure,
+                dial_failure: configured
+                    .dial_failure
+                    .as_ref()
+                    .map(crate::DialFailure::code),
                 is_resolving: configured.is_resolving,
             }
         })

@@ -25,6 +25,7 @@ use alloc::vec::Vec;
 use super::backoff::Backoff;
 use super::connection::Ending;
 use super::growth::{Growth, LONGEST, SUCCESS};
+use crate::DialFailure;
 use crate::api::action::Action;
 use crate::api::error::{LinkError, Misuse};
 use crate::base::deadlines::Deadlines;
@@ -77,7 +78,7 @@ pub(crate) struct ConfiguredStation {
     /// The last link error. A completed handshake clears it.
     pub(crate) last_error: Option<LinkError>,
     /// Why the last dial failed. A successful dial clears it.
-    pub(crate) dial_failure: Option<&'static str>,
+    pub(crate) dial_failure: Option<DialFailure>,
     /// The stages that the driver has completed in the current dial.
     pub(crate) dial_stages: u8,
     /// Whether the driver is looking up the station's name.
@@ -260,10 +261,11 @@ impl Dialler {
         &mut self,
         now: Now,
         station: StationRef,
-        reason: &'static str,
+        failure: DialFailure,
     ) -> Result<(), Misuse> {
         let found = self.dialling(station)?;
-        found.dial_failure = Some(reason);
+        let reason = failure.code();
+        found.dial_failure = Some(failure);
         if reason == LinkError::HandshakeTimeout.text() {
             found.tls_growth.grow();
         }
@@ -305,7 +307,7 @@ impl Dialler {
             self.get_mut(overdue)?.since = now;
             return None;
         }
-        self.handle_dial_failed(now, overdue, DIAL_UNANSWERED)
+        self.handle_dial_failed(now, overdue, DIAL_UNANSWERED.into())
             .ok()?;
         self.get_mut(overdue)?.overdue = true;
         Some(overdue)

@@ -56,9 +56,8 @@ impl Failure {
             ErrorKind::Other => "internal",
         };
         let details = match &error {
-            NodeError::Delayed(reason) | NodeError::Unreachable(reason) => {
-                vec![("reason", (*reason).into())]
-            }
+            NodeError::Delayed(reason) => vec![("reason", (*reason).into())],
+            NodeError::Unreachable(failure) => vec![("reason", failure.code().into())],
             NodeError::NotAccepted(failed) => vec![
                 ("refused", (failed.refused as f64).into()),
                 ("unknown", (failed.unknown as f64).into()),
@@ -86,7 +85,7 @@ impl Failure {
                 "the members are unknown; open the node with an invitation, or list the publishers"
                     .into()
             }
-            NodeError::Unreachable(WEBSOCKET_FAILED) => {
+            NodeError::Unreachable(ref failure) if failure.code() == WEBSOCKET_FAILED => {
                 format!("{error}, whose --websocket-origin must list this site")
             }
             _ => error.to_string(),

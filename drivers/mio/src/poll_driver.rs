@@ -17,7 +17,7 @@ use std::time::Duration;
 use mio::event::{Event, Source};
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
-use tidings::tls::{Session, Tls, TlsFault, TlsFaults};
+use tidings::tls::{Session, Tls, TlsFaults};
 use tidings::{Action, Now, StationRef};
 use tidings_common::{
     Clock, ConnectionCounts, ConnectionLimiter, ConnectionPermit, Connections, Dial, Hosted,
@@ -148,7 +148,8 @@ impl<M: Hosted> PollDriver<M> {
             match self.step() {
                 Step::Hand(action) => {
                     if let Action::Report(diagnostic) = action {
-                        self.reporter.report(diagnostic);
+                        let cause = self.machine().cause_of(&diagnostic);
+                        self.reporter.report(diagnostic, cause.as_ref());
                     }
                     return Some(action);
                 }
@@ -226,7 +227,7 @@ impl<M: Hosted> PollDriver<M> {
             match self.peers.address(peer) {
                 Ok(target) => self.targets.insert(dial.station, target),
                 Err(failure) => {
-                    dial.failure = failure;
+                    dial.failure = failure.into();
                     return self.connections.dial_failed(dial);
                 }
             };
@@ -246,19 +247,22 @@ impl<M: Hosted> PollDriver<M> {
         {
             dial.next += 1;
             let (session, address) = (target.session(self.tls.as_ref()), *address);
-            let tried = session.map_err(TlsFault::text).and_then(|session| {
-                let origin = Origin::Dialled {
-                    station: dial.station,
-                    next_address: dial.next,
-                };
-                let timeout = self.connections.machine().tls_timeout(dial.station);
-                let connecting = match self.connections.machine().dialled_peer(dial.station) {
-                    Some(_) => TcpStream::connect(address),
-                    None => tcp::dial(address, timeout).map(TcpStream::from_std),
-                };
-                let admitted = connecting.and_then(|stream| self.admit(stream, session, origin));
-                admitted.map_err(|error| dial_failure(&error))
-            });
+            let tried = session
+                .map_err(|fault| fault.text().into())
+                .and_then(|session| {
+                    let origin = Origin::Dialled {
+                        station: dial.station,
+                        next_address: dial.next,
+                    };
+                    let timeout = self.connections.machine().tls_timeout(dial.station);
+                    let connecting = match self.connections.machine().dialled_peer(dial.station) {
+                        Some(_) => TcpStream::connect(address),
+                        None => tcp::dial(address, timeout).map(TcpStream::from_std),
+                    };
+                    let admitted =
+                        connecting.and_then(|stream| self.admit(stream, session, origin));
+                    admitted.map_err(|error| dial_failure(&error))
+                });
             match tried {
                 Ok(()) => return,
                 Err(failure) => dial.failure = failure,

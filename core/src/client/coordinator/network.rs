@@ -126,7 +126,7 @@ impl Client {
         if self.peer_of(link).is_none()
             && let Some(dialled) = self.links.dialler.get_mut(station)
         {
-            dialled.dial_failure = Some(fault);
+            dialled.dial_failure = Some(fault.into());
             self.report(DiagnosticCode::ConnectFailed, Some(station), fault);
         }
     }

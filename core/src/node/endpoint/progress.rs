@@ -154,7 +154,10 @@ fn has_stalled(client: &Client) -> bool {
 fn has_only_timed_out(station: &ConfiguredStation) -> bool {
     use CloseReason::{HandshakeTimeout, Io, LivenessLost};
     let is_timeout = |code| code == CONNECT_TIMEOUT || code == HandshakeTimeout.text();
-    station.dial_failure.is_none_or(is_timeout)
+    station
+        .dial_failure
+        .as_ref()
+        .is_none_or(|it| is_timeout(it.code()))
         && match station.last_end {
             None | Some(HandshakeTimeout | LivenessLost) => true,
             // A stalled link can lose the `goodbye` that names the timeout.

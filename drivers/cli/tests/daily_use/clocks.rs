@@ -121,7 +121,7 @@ fn a_member_without_keys_names_its_clock_or_its_link_and_not_the_distributor() {
         node.send("demo/acme/a", &1).await.unwrap_err()
     });
     assert!(
-        matches!(error, NodeError::Unreachable("connection_refused")),
+        matches!(&error, NodeError::Unreachable(it) if it.code() == "connection_refused"),
         "{error}"
     );
 }

@@ -40,7 +40,7 @@ use tidings::{Answer, Now, Question};
 
 pub use self::files::Files;
 use crate::files::{FileError, NodeConfig};
-pub use crate::net::dial_failure::dial_failure;
+pub use crate::net::io_failure::dial_failure;
 #[cfg(feature = "outbox")]
 pub use crate::node::outbox::inline::Outbox;
 use crate::node::{Context, Subject};

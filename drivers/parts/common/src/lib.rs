@@ -77,7 +77,7 @@ pub use self::{
     machine::{Hosted, keys_pending, links_up, log_subscription},
     net::connecting::Connecting,
     net::connections::{Connections, Dial, Step},
-    net::dial_failure::dial_failure,
+    net::io_failure::dial_failure,
     net::link_io::LinkTask,
     net::link_log::LinkLog,
     net::peers::PeerTable,

@@ -5,10 +5,13 @@
 
 use std::time::Duration;
 
+use tidings::code::DiagnosticCode;
+use tidings::diagnostic::Diagnostic;
 use tidings::internal::{self, DialStage};
 use tidings::pump::Machine;
 use tidings::{
-    Answer, AskId, Client, GroupId, LinkId, LinkState, NodeId, Now, Station, StationRef, Subscribe,
+    Answer, AskId, Client, DialFailure, GroupId, LinkId, LinkState, NodeId, Now, Station,
+    StationRef, Subscribe,
 };
 
 use crate::random::{fresh_bytes, top_up};
@@ -20,7 +23,18 @@ pub trait Hosted: Machine {
     fn close(&mut self, now: Now);
 
     /// Reports a failed connection attempt. Called only for machines that dial.
-    fn dial_failed(&mut self, _now: Now, _station: StationRef, _reason: &'static str) {}
+    fn dial_failed(&mut self, _now: Now, _station: StationRef, _failure: DialFailure) {}
+
+    /// Why the last dial of a station has failed.
+    fn dial_failure(&self, station: StationRef) -> Option<&DialFailure>;
+
+    /// The failed dial that a diagnostic reports, whose message the diagnostic itself lacks.
+    fn cause_of(&self, diagnostic: &Diagnostic) -> Option<DialFailure> {
+        let failure = self.dial_failure(diagnostic.station?)?;
+        let is_cause =
+            diagnostic.code == DiagnosticCode::ConnectFailed && diagnostic.reason == failure.code();
+        is_cause.then(|| failure.clone())
+    }
 
     /// Reports that a dial has completed a stage.
     fn dial_advanced(&mut self, _station: StationRef, _stage: DialStage) {}
@@ -76,9 +90,13 @@ impl Hosted for Client {
         Self::close(self, now);
     }
 
-    fn dial_failed(&mut self, now: Now, station: StationRef, reason: &'static str) {
+    fn dial_failed(&mut self, now: Now, station: StationRef, failure: DialFailure) {
         // This fails only for a station that was not dialled.
-        self.handle_dial_failed(now, station, reason).ok();
+        self.handle_dial_failed(now, station, failure).ok();
+    }
+
+    fn dial_failure(&self, station: StationRef) -> Option<&DialFailure> {
+        Self::dial_failure(self, station)
     }
 
     fn dial_advanced(&mut self, station: StationRef, stage: DialStage) {
@@ -108,9 +126,13 @@ impl Hosted for Station {
         Self::close(self, now);
     }
 
-    fn dial_failed(&mut self, now: Now, station: StationRef, reason: &'static str) {
+    fn dial_failed(&mut self, now: Now, station: StationRef, failure: DialFailure) {
         // This fails if the peer was removed during the attempt.
-        self.handle_dial_failed(now, station, reason).ok();
+        self.handle_dial_failed(now, station, failure).ok();
+    }
+
+    fn dial_failure(&self, station: StationRef) -> Option<&DialFailure> {
+        Self::dial_failure(self, station)
     }
 
     fn dialled_peer(&self, station: StationRef) -> Option<NodeId> {

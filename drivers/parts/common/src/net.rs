@@ -6,7 +6,7 @@ pub(crate) mod connecting;
 pub(crate) mod connection_limits;
 pub(crate) mod connections;
 pub(crate) mod counters;
-pub(crate) mod dial_failure;
+pub(crate) mod io_failure;
 pub(crate) mod link_io;
 pub(crate) mod link_log;
 pub(crate) mod peers;

@@ -4,12 +4,11 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use tidings::DialFailure;
 use tidings::code::{CloseReason, DiagnosticCode};
 use tidings::diagnostic::Diagnostic;
 use tracing::dispatcher;
 use tracing::subscriber::NoSubscriber;
-
-use crate::net::dial_failure;
 
 type Callback = dyn Fn(Diagnostic) + Send + Sync;
 
@@ -23,8 +22,10 @@ impl Reporter {
     }
 
     /// Logs a diagnostic and calls the application. The driver must not hold its lock, because the
-    /// application may call back into the driver.
-    pub fn report(&self, diagnostic: Diagnostic) {
+    /// application may call back into the driver. `cause` comes from [`Hosted::cause_of`].
+    ///
+    /// [`Hosted::cause_of`]: crate::Hosted::cause_of
+    pub fn report(&self, diagnostic: Diagnostic, cause: Option<&DialFailure>) {
         let Diagnostic {
             code,
             count,
@@ -35,7 +36,7 @@ impl Reporter {
         if code == DiagnosticCode::DeliveryResumed || reason == CloseReason::Normal.text() {
             tracing::info!(target: "tidings::report", count, station, reason, "{}", code.text());
         } else {
-            let cause = dial_failure::message_of(reason);
+            let cause = cause.and_then(DialFailure::message);
             tracing::warn!(target: "tidings::report", count, station, reason, cause, "{}", code.text());
         }
         if let Some(callback) = &self.0 {

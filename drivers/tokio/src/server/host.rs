@@ -42,9 +42,10 @@ impl Host for StationHost {
         {
             match self.peers.address(peer) {
                 Ok(target) => self.dialler.start(engine, station, target),
-                Err(failure) => self
-                    .station
-                    .dial_failed(engine.clock.now(), station, failure),
+                Err(failure) => {
+                    self.station
+                        .dial_failed(engine.clock.now(), station, failure.into())
+                }
             }
         }
     }

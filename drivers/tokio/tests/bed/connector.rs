@@ -98,7 +98,7 @@ async fn open_fails_with_the_error_of_its_connector() {
     const CAUSE: &str = "the proxy wants a password";
     let error = error_after(|| io::Error::other(CAUSE)).await;
     assert!(error.to_string().contains(CAUSE), "{error}");
-    assert!(matches!(error, NodeError::Unreachable("io")));
+    assert!(matches!(&error, NodeError::Unreachable(it) if it.code() == "io"));
 
     let error = error_after(|| io::Error::new(ErrorKind::ConnectionRefused, CAUSE)).await;
     assert!(error.to_string().contains(CAUSE), "{error}");

@@ -89,7 +89,7 @@ async fn open_names_an_absent_station_and_fails_at_once_at_a_wrong_one() {
         let wrong = Node::open(format!("{scheme}://{}@127.0.0.1:{port}", id(3)));
         let wrong = timeout(TIMEOUT, wrong).await.unwrap();
         assert!(
-            matches!(wrong, Err(NodeError::Unreachable("wrong_station"))),
+            matches!(&wrong, Err(NodeError::Unreachable(it)) if it.code() == "wrong_station"),
             "{wrong:?}"
         );
     }

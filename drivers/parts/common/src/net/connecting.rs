@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use tidings::internal::endpoint::LONGEST_TIMEOUT;
 use tidings::tls::TlsFault;
-use tidings::{Binding, Instant, Now};
+use tidings::{Binding, DialFailure, Instant, Now};
 
 use crate::{Socket, Transport, dial_failure, timeouts, would_block};
 
@@ -62,11 +62,11 @@ impl<S: Socket> Connecting<S> {
     ///
     /// # Errors
     /// The connection failed, with a code from [`dial_failure`] or [`TlsFault::text`].
-    pub fn step(&mut self, now: Now) -> Result<Option<Binding>, &'static str> {
+    pub fn step(&mut self, now: Now) -> Result<Option<Binding>, DialFailure> {
         if !self.is_connected() {
             match self.transport.socket().is_connected() {
                 Err(error) => return Err(dial_failure(&error)),
-                Ok(false) if now.mono >= self.until => return Err("connect_timeout"),
+                Ok(false) if now.mono >= self.until => return Err("connect_timeout".into()),
                 Ok(false) => return Ok(None),
                 Ok(true) => {
                     self.connected_at = Some(now.mono);
@@ -88,7 +88,7 @@ impl<S: Socket> Connecting<S> {
         }
         match self.transport.send_alert() {
             Err(error) if would_block(&error) && now.mono < self.until => Ok(None),
-            Ok(()) | Err(_) => Err(self.fault.unwrap_or(TlsFault::Io).text()),
+            Ok(()) | Err(_) => Err(self.fault.unwrap_or(TlsFault::Io).text().into()),
         }
     }
 
@@ -162,7 +162,7 @@ mod tests {
         assert_eq!(opening.fault(), Some(TlsFault::HandshakeTimeout));
         assert_eq!(opening.deadline(), second(20).mono);
         let over = Err(TlsFault::HandshakeTimeout.text());
-        assert_eq!(opening.step(second(20)), over);
+        assert_eq!(opening.step(second(20)), over.map_err(DialFailure::from));
     }
 
     #[test]
@@ -183,7 +183,7 @@ mod tests {
             Connecting::new(Transport::new(here, None, None), second(0));
         let almost = Now::new(Instant::from_millis(9_999), WallMs::new(0));
         assert_eq!(opening.step(almost), Ok(None));
-        assert_eq!(opening.step(second(10)), Err("connect_timeout"));
+        assert_eq!(opening.step(second(10)), Err("connect_timeout".into()));
     }
 
     /// Returns the second in which a silent peer's handshake has timed out.

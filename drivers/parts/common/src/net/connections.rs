@@ -19,7 +19,7 @@ use std::time::Duration;
 use tidings::code::CloseReason;
 use tidings::internal::DialStage;
 use tidings::tls::{TlsFault, TlsFaults};
-use tidings::{Action, Instant, LinkEvent, LinkId, Now, Ready, StationRef, soonest};
+use tidings::{Action, DialFailure, Instant, LinkEvent, LinkId, Now, Ready, StationRef, soonest};
 
 use crate::net::ready_queue::ReadyQueue;
 use crate::{
@@ -49,15 +49,15 @@ struct Attempts {
 }
 
 /// A request to connect to a station.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Dial {
     /// The station.
     pub station: StationRef,
     /// The index of the address to try.
     pub next: usize,
-    /// Why the previous attempt failed, or empty.
-    pub failure: &'static str,
+    /// Why the previous attempt failed, or an empty code.
+    pub failure: DialFailure,
 }
 
 /// The result of [`Connections::step`].
@@ -274,7 +274,7 @@ impl<M: Hosted, S: Socket> Connections<M, S> {
                 Step::Found(dial, sockets)
             }
             Err(failure) => {
-                dial.failure = failure;
+                dial.failure = failure.into();
                 self.dial_failed(dial);
                 Step::Something
             }
@@ -357,7 +357,7 @@ impl<M: Hosted, S: Socket> Connections<M, S> {
                     return Step::Dial(Dial {
                         station,
                         next: 0,
-                        failure: "",
+                        failure: "".into(),
                     });
                 }
                 other => return Step::Hand(other),
@@ -429,7 +429,7 @@ impl<M: Hosted, S: Socket> Connections<M, S> {
         let (mut transport, early) = connecting.into_parts();
         self.actions_pending = true;
         let failure = match opened {
-            Ok(None) => "",
+            Ok(None) => "".into(),
             Ok(Some(binding)) => {
                 self.machine.refresh_entropy();
                 let up = LinkEvent::Up { dialled, binding };
@@ -444,7 +444,7 @@ impl<M: Hosted, S: Socket> Connections<M, S> {
                     self.ready.push(number);
                     return Step::Something;
                 }
-                ""
+                "".into()
             }
             Err(failure) => failure,
         };
@@ -476,7 +476,7 @@ impl<M: Hosted, S: Socket> Connections<M, S> {
                 step = Step::Dial(Dial {
                     station,
                     next: attempts.next,
-                    failure: "",
+                    failure: "".into(),
                 });
             }
             next_at = attempts.next_at;

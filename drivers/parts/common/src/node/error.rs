@@ -10,10 +10,10 @@ use tidings::outbox::Cause;
 use tidings::tls::{TlsFault, TlsFaults};
 use tidings::wire::{PayloadError, PositionsFault};
 use tidings::{
-    Client, ClientStatus, Item, LinkStatus, NotAccepted, Notice, Refusal, Refused, SubscriptionId,
+    Client, DialFailure, Item, LinkStatus, NotAccepted, Notice, Refusal, Refused, SubscriptionId,
 };
 
-use crate::net::dial_failure;
+use crate::net::io_failure;
 use crate::{AddressError, StartError, WaitError};
 
 /// Why opening a node, sending or reading has failed.
@@ -35,8 +35,8 @@ pub enum NodeError {
     Start(StartError),
     /// No station accepted the subscription in time, and at least one refused it.
     StationRefused(SubscribeRefusal),
-    /// No link was established in time. Holds the code of the last failure.
-    Unreachable(&'static str),
+    /// No link was established in time. Holds the last failure.
+    Unreachable(DialFailure),
     /// No station answered in time, or the node was closed.
     Wait(WaitError),
     /// The bytes are not a reader's position.
@@ -81,7 +81,7 @@ impl NodeError {
     ///
     /// # Examples
     /// ```
-    /// let error = tidings_common::NodeError::Unreachable("connection_refused");
+    /// let error = tidings_common::NodeError::Unreachable("connection_refused".into());
     /// assert_eq!(error.io_kind(), Some(std::io::ErrorKind::ConnectionRefused));
     /// ```
     pub fn io_kind(&self) -> Option<io::ErrorKind> {
@@ -89,23 +89,22 @@ impl NodeError {
             #[cfg(feature = "files")]
             Self::File(error) | Self::OutboxFull(error) => error.io_kind(),
             Self::Start(error) => error.io_kind(),
-            Self::Unreachable(code) => dial_failure::kind_of(code),
+            Self::Unreachable(failure) => io_failure::kind_of(failure.code()),
             _ => None,
         }
     }
 
     /// For drivers: explains why a node has no link.
     #[doc(hidden)]
-    pub fn unreachable(status: &ClientStatus, faults: TlsFaults) -> Self {
+    pub fn unreachable(client: &Client, faults: TlsFaults) -> Self {
         if faults.of(TlsFault::TlsRequired) > 0 {
-            return Self::Unreachable(TlsFault::TlsRequired.text());
+            return Self::Unreachable(TlsFault::TlsRequired.text().into());
         }
-        let failure = status.links.iter().find_map(link_failure);
-        let is_resolving = status.links.iter().any(|link| link.is_resolving);
-        Self::Unreachable(match failure {
-            Some(code) => code,
-            None if is_resolving => "unknown_host",
-            None => "connect_timeout",
+        let is_resolving = client.status().links.iter().any(|link| link.is_resolving);
+        Self::Unreachable(match first_failure(client) {
+            Some(failure) => failure,
+            None if is_resolving => "unknown_host".into(),
+            None => "connect_timeout".into(),
         })
     }
 
@@ -126,6 +125,26 @@ pub fn link_failure(link: &LinkStatus) -> Option<&'static str> {
     link.dial_failure.or_else(|| Some(link.last_error?.text()))
 }
 
+/// The last failure of the first link that has one.
+pub(crate) fn first_failure(client: &Client) -> Option<DialFailure> {
+    client.status().links.iter().find_map(|link| {
+        let of_dial = client.dial_failure(link.station).cloned();
+        of_dial.or_else(|| Some(link_failure(link)?.into()))
+    })
+}
+
+fn write_unreachable(f: &mut fmt::Formatter<'_>, failure: &DialFailure) -> fmt::Result {
+    f.write_str("cannot connect: ")?;
+    match (failure.code(), failure.message()) {
+        (code, Some(message)) => write!(f, "{message} ({code})"),
+        ("unknown_host", _) => {
+            f.write_str("unknown_host; check the station's name and this host's name servers")
+        }
+        (code, _) if let Some(fault) = TlsFault::from_text(code) => write!(f, "{fault}"),
+        (code, _) => write!(f, "{code}; check the address and the station"),
+    }
+}
+
 impl fmt::Display for NodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -140,19 +159,7 @@ impl fmt::Display for NodeError {
                 let advice = reason.explain().advice;
                 write!(f, "the station refused the subscription: {reason}; {advice}")
             }
-            Self::Unreachable("unknown_host") => f.write_str(
-                "cannot connect: unknown_host; check the station's name and this host's name servers",
-            ),
-            Self::Unreachable(code) if let Some(message) = dial_failure::message_of(code) => {
-                write!(f, "cannot connect: {message} ({code})")
-            }
-            Self::Unreachable(code) => match TlsFault::from_text(code) {
-                Some(fault) => write!(f, "cannot connect: {fault}"),
-                None => write!(
-                    f,
-                    "cannot connect: {code}; check the address and the station"
-                ),
-            },
+            Self::Unreachable(failure) => write_unreachable(f, failure),
             Self::Wait(error) => error.fmt(f),
             Self::BadPosition(fault) => write!(
                 f,

@@ -190,7 +190,30 @@ pub(crate) mod tests {
     fn a_diagnostic_is_logged_with_its_reason() {
         let (now, code) = (tidings::Instant::ORIGIN, DiagnosticCode::ConnectFailed);
         let diagnostic = Diagnostics::default().record(now, code, None, "unknown_host");
-        let lines = logged(|| crate::Reporter::default().report(diagnostic.unwrap()));
+        let lines = logged(|| crate::Reporter::default().report(diagnostic.unwrap(), None));
         assert!(lines[0].contains("connect_failed") && lines[0].contains("unknown_host"));
+    }
+
+    #[test]
+    fn a_failed_dial_is_logged_with_its_message() {
+        use crate::Hosted;
+        let settings = crate::NodeSettings::new(tidings::crypto::SecretKey::from_seed([1; 32]));
+        let mut parts = settings
+            .station("tcp://127.0.0.1:1")
+            .unwrap()
+            .build()
+            .unwrap();
+        let (client, now) = (&mut parts.client, parts.clock.now());
+        let Some(tidings::Action::Dial { station }) = client.poll_action() else {
+            panic!("a new client dials");
+        };
+        let error = std::io::Error::other("the proxy wants a password");
+        client.dial_failed(now, station, crate::dial_failure(&error));
+        let Some(tidings::Action::Report(diagnostic)) = client.poll_action() else {
+            panic!("a failed dial is reported");
+        };
+        let cause = client.cause_of(&diagnostic);
+        let lines = logged(|| parts.reporter.report(diagnostic, cause.as_ref()));
+        assert!(lines[0].contains("the proxy wants a password"), "{lines:?}");
     }
 }

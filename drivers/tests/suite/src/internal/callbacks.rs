@@ -128,7 +128,7 @@ pub fn a_plain_node_recognises_a_tls_station<D: ExtendedDriver>(driver: &D) {
     until("the alert is counted", || {
         D::tls_faults(&node).of(TlsFault::TlsRequired) > 0
     });
-    let error = NodeError::unreachable(&D::node_status(&node), D::tls_faults(&node));
+    let error = D::unreachable(&node);
     assert!(error.to_string().contains("speaks TLS"), "{error}");
 }
 

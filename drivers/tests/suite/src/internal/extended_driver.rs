@@ -45,6 +45,9 @@ pub trait ExtendedDriver: Driver<Node: Clone + Send + Sync> {
     /// Calls `Node::tls_faults`.
     fn tls_faults(node: &Self::Node) -> TlsFaults;
 
+    /// Calls `NodeError::unreachable` for the node.
+    fn unreachable(node: &Self::Node) -> NodeError;
+
     /// Calls `Subscription::status`, and panics if there is none.
     fn subscription_status(subscription: &Self::Subscription) -> SubscriptionStatus;
 

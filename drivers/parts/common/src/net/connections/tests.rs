@@ -93,7 +93,7 @@ fn a_connection_becomes_a_link_and_ends_on_both_sides() {
 fn a_failed_attempt_requests_the_next_address() {
     let (mut node, mut relay) = (node(), relay());
     let first = dial(&mut node);
-    assert_eq!((first.next, first.failure), (0, ""));
+    assert_eq!((first.next, first.failure.code()), (0, ""));
     let (near, mut far) = ends();
     far.shut().unwrap();
     let number = node.new_token();
@@ -104,7 +104,7 @@ fn a_failed_attempt_requests_the_next_address() {
         _ => None,
     });
     let again = again.expect("the next address");
-    assert_eq!((again.next, again.failure), (1, "closed"));
+    assert_eq!((again.next, again.failure.code()), (1, "closed"));
     node.dial_failed(again);
     assert_eq!(
         node.machine().status().links[0].dial_failure,
@@ -144,7 +144,7 @@ fn lookups_run_in_the_background_and_stop_at_close() {
     let mut node = node();
     let first = dial(&mut node);
     let named = StationAddress::parse("tcp://localhost:7400").unwrap();
-    node.look_up(first, &named);
+    node.look_up(first.clone(), &named);
     let found = |node: &mut Node| {
         (0..2000).find_map(|_| {
             std::thread::sleep(Duration::from_millis(1));
@@ -159,7 +159,7 @@ fn lookups_run_in_the_background_and_stop_at_close() {
     assert!(sockets.iter().all(|socket| socket.ip().is_loopback()));
     // An unknown host is reported as a failed dial.
     let nowhere = StationAddress::parse("tcp://nowhere..invalid:7400").unwrap();
-    node.look_up(again, &nowhere);
+    node.look_up(again.clone(), &nowhere);
     let told = |node: &Node| node.machine().status().links[0].dial_failure;
     for _ in 0..20_000 {
         if told(&node) == Some("unknown_host") {

@@ -101,7 +101,7 @@ pub fn unreachable(node: &impl Driver) -> Option<NodeError> {
 
 /// Like [`unreachable()`], for a driver that has locked its client.
 pub fn why_unlinked(client: &Client, faults: TlsFaults) -> Option<NodeError> {
-    (links_up(client) == 0).then(|| NodeError::unreachable(&client.status(), faults))
+    (links_up(client) == 0).then(|| NodeError::unreachable(client, faults))
 }
 
 /// The error of a reader that no station has answered in time.

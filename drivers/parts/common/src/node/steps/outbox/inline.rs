@@ -257,7 +257,7 @@ impl Host for Lent<'_> {
 
     fn unreachable(&self) -> Option<NodeError> {
         let node = self.node.borrow();
-        let explain = || NodeError::unreachable(&node.client().status(), node.tls_faults());
+        let explain = || NodeError::unreachable(node.client(), node.tls_faults());
         (links_up(node.client()) == 0).then(explain)
     }
 

@@ -27,7 +27,7 @@ use tidings::outbox::{self, Answer, Commit, QueueId, Request, Sender};
 use super::host::Access;
 use super::shared::Shared;
 use crate::formats::parse::counted;
-use crate::node::error::link_failure;
+use crate::node::error::first_failure;
 use crate::node::line::Unpark;
 use crate::node::steps::{Log, STALLED, Subject, TICK};
 use crate::simulation::{TimeSource, Turns};
@@ -217,12 +217,11 @@ impl Worker {
             .get_or_insert_with(|| (self.clock.mono(), false));
         if !*is_logged
             && self.clock.since(*since) >= LOG_OUTAGE_AFTER
-            && let Some(code) =
-                client.access(|it, _| it.status().links.iter().find_map(link_failure))
+            && let Some(failure) = client.access(|it, _| first_failure(it))
         {
             *is_logged = true;
             let folder = self.shared.files.folder().path().display();
-            let cause = NodeError::Unreachable(code);
+            let cause = NodeError::Unreachable(failure);
             let text = format_args!("the facts stay in {folder} while the node retries: {cause}");
             self.log.warn(Subject::Outbox, text);
         }
