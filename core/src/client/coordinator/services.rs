@@ -4,7 +4,7 @@
 //! and the application through the methods in `serving.rs`.
 
 use super::Client;
-use super::calls::LinkSink;
+use super::link_sink::LinkSink;
 use crate::base::optional::{Optional, Part};
 use crate::call::{CallError, Message, RequestId, Response, ServiceId};
 use crate::client::calls::{Calls, Envelope, Kind, Outages, Received, Services};

@@ -20,9 +20,9 @@ use alloc::vec::Vec;
 use super::CheckResult;
 use crate::AskId;
 use crate::api::action::{Action, Question, VerifyJob};
+use crate::api::limits::ClientLimits;
 use crate::base::optional::Part;
 use crate::base::time::{Duration, Instant, Now, soonest};
-use crate::client::config::ClientConfig;
 use crate::client::types::{Fingerprint, Incoming, Origin, UpstreamId};
 use crate::code::ObjectFault;
 use crate::collections::arena::Arena;
@@ -110,13 +110,13 @@ pub(in crate::client) trait Asking: Part<State = AskedChecks> {
     fn backlog(&self) -> (usize, usize);
 }
 
-/// Creates the asked checks. Only [`ClientConfig::verification`] puts one into the settings.
+/// Creates the asked checks. Only `ClientConfig::verification` puts one into the settings.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::client) struct StartAsking(pub(super) fn(&ClientConfig) -> Box<dyn Asking>);
+pub(in crate::client) struct StartAsking(pub(super) fn(Profile, &ClientLimits) -> Box<dyn Asking>);
 
 impl Default for StartAsking {
     fn default() -> Self {
-        Self(|config| Box::new(AskedChecks::new(config)))
+        Self(|profile, limits| Box::new(AskedChecks::new(profile, limits)))
     }
 }
 
@@ -310,10 +310,9 @@ impl Asking for AskedChecks {
 }
 
 impl AskedChecks {
-    fn new(config: &ClientConfig) -> Self {
-        let limits = &config.limits;
+    fn new(profile: Profile, limits: &ClientLimits) -> Self {
         Self {
-            profile: config.signer.0.profile(),
+            profile,
             pending: Arena::keeping(limits.pending_verifications),
             buckets: alloc::vec![None; limits.pending_verifications.next_power_of_two()],
             followers: BTreeMap::new(),

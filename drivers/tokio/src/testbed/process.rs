@@ -7,25 +7,18 @@ use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::Waker;
 
-use tidings::testbed::Host;
-use tidings::{Entropy, Item, Now, Seed, SubscriptionId};
-use tidings_common::CheckpointFile;
-use tidings_common::internal::{Simulation, Turns, checkpoint_path};
+use tidings::{Entropy, Now, Seed};
+use tidings_common::internal::{Simulation, Turns};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout};
 
-use super::world::World;
 use crate::connector::Signal;
-use crate::engine::Engine;
-use crate::node::{NodeHost, Observer};
 
 /// The work of one task, until a crash takes it away.
 type Work = Mutex<Option<Turns>>;
 
 #[derive(Debug)]
 pub(super) struct Process {
-    world: Weak<World>,
-    pub(super) host: Host,
     runtime: Handle,
     entropy: [u8; 32],
     clocks: Mutex<Clocks>,
@@ -42,10 +35,8 @@ enum Clocks {
 }
 
 impl Process {
-    pub(super) fn new(world: Weak<World>, host: Host, now: Now, entropy: [u8; 32]) -> Self {
+    pub(super) fn new(now: Now, entropy: [u8; 32]) -> Self {
         Self {
-            world,
-            host,
             runtime: Handle::current(),
             entropy,
             clocks: Mutex::new(Clocks::Running(now, Instant::now())),
@@ -53,9 +44,8 @@ impl Process {
         }
     }
 
-    /// Returns `None` after a crash, or if the bed is gone.
-    pub(super) fn world(&self) -> Option<Arc<World>> {
-        self.world.upgrade().filter(|_| !self.has_crashed())
+    pub(super) fn has_crashed(&self) -> bool {
+        lock(&self.tasks).is_none()
     }
 
     pub(super) fn crash(&self) {
@@ -77,32 +67,6 @@ impl Process {
     /// Sets the clocks, and ends a suspend.
     pub(super) fn run_from(&self, now: Now) {
         *lock(&self.clocks) = Clocks::Running(now, Instant::now());
-    }
-}
-
-impl Observer for Process {
-    fn attach(&self, engine: &Arc<Engine<NodeHost>>) {
-        match self.world() {
-            Some(world) => world.lock().attach(self.host, engine),
-            None => engine.begin_close(),
-        }
-    }
-
-    fn handle_position_file(&self, file: &CheckpointFile) {
-        if let Some(world) = self.world() {
-            let (path, has_content) = (checkpoint_path(file), file.checkpoint().is_some());
-            world.lock().files.handle_use(path, has_content);
-        }
-    }
-
-    fn consume(&self, reader: SubscriptionId, item: &Item) {
-        if let Some(world) = self.world() {
-            world.lock().bed.consume(self.host, reader, item);
-        }
-    }
-
-    fn has_crashed(&self) -> bool {
-        lock(&self.tasks).is_none()
     }
 }
 

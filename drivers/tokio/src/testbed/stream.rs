@@ -10,22 +10,22 @@ use bytes::Bytes;
 use tidings::testbed::Socket;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::process::Process;
+use super::attachment::Attachment;
 use super::world::State;
 
 pub(super) struct BedStream {
-    process: Arc<Process>,
+    node: Arc<Attachment>,
     socket: Socket,
     /// What the last read has left.
     unread: Bytes,
 }
 
 impl BedStream {
-    pub(super) async fn connect(process: Arc<Process>, port: u16) -> io::Result<Self> {
-        let connect = |state: &mut State| Some(state.bed.connect(process.host, port));
-        match poll_fn(|cx| poll_bed(&process, cx, connect)).await? {
+    pub(super) async fn connect(node: Arc<Attachment>, port: u16) -> io::Result<Self> {
+        let connect = |state: &mut State| Some(state.bed.connect(node.host, port));
+        match poll_fn(|cx| poll_bed(&node, cx, connect)).await? {
             Ok(socket) => Ok(Self {
-                process,
+                node,
                 socket,
                 unread: Bytes::new(),
             }),
@@ -35,7 +35,7 @@ impl BedStream {
     }
 
     fn close(&self) {
-        if let Some(world) = self.process.world() {
+        if let Some(world) = self.node.world() {
             world.lock().bed.close_socket(self.socket);
         }
     }
@@ -48,7 +48,7 @@ impl AsyncRead for BedStream {
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        poll_bed(&this.process, cx, |state| {
+        poll_bed(&this.node, cx, |state| {
             if this.unread.is_empty() {
                 match state.bed.read_socket(this.socket) {
                     Some(bytes) if bytes.is_empty() => return None,
@@ -58,7 +58,7 @@ impl AsyncRead for BedStream {
             }
             let count = state.shorten(this.unread.len().min(into.remaining()));
             let bytes = this.unread.split_to(count);
-            state.add_to_digest(this.process.host, &bytes);
+            state.add_to_digest(this.node.host, &bytes);
             into.put_slice(&bytes);
             Some(())
         })
@@ -71,10 +71,10 @@ impl AsyncWrite for BedStream {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        poll_bed(&self.process, cx, |state| {
+        poll_bed(&self.node, cx, |state| {
             let offered = &bytes[..state.shorten(bytes.len())];
             let count = state.bed.write_socket(self.socket, offered);
-            state.add_to_digest(self.process.host, &offered[..count]);
+            state.add_to_digest(self.node.host, &offered[..count]);
             (count > 0 || offered.is_empty()).then_some(count)
         })
     }
@@ -107,19 +107,19 @@ impl Drop for BedStream {
 
 /// Waits for news if the process is suspended, or if `attempt` returns `None`.
 fn poll_bed<T>(
-    process: &Process,
+    node: &Attachment,
     cx: &Context<'_>,
     attempt: impl FnOnce(&mut State) -> Option<T>,
 ) -> Poll<io::Result<T>> {
-    let Some(world) = process.world() else {
+    let Some(world) = node.world() else {
         return Poll::Ready(Err(ErrorKind::HostUnreachable.into()));
     };
     let mut state = world.lock();
-    if !process.is_suspended()
+    if !node.process.is_suspended()
         && let Some(done) = attempt(&mut state)
     {
         return Poll::Ready(Ok(done));
     }
-    state.wake_at_news(process.host, cx.waker());
+    state.wake_at_news(node.host, cx.waker());
     Poll::Pending
 }

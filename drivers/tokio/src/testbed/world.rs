@@ -81,14 +81,14 @@ impl World {
     }
 
     /// Takes over a host that runs no node.
-    pub(super) fn begin_run(self: &Arc<Self>, host: Host) -> (Guest, Arc<Process>) {
+    pub(super) fn begin_run(&self, host: Host) -> (Guest, Arc<Process>) {
         let mut state = self.lock();
         let mut guest = guests::take_over(&mut state.bed, host);
         if let Some(epoch) = state.epochs.get(&host) {
             guest.config = guest.config.last_epoch(*epoch);
         }
         let (now, entropy) = (state.bed.now(host), state.entropy.draw());
-        let process = Arc::new(Process::new(Arc::downgrade(self), host, now, entropy));
+        let process = Arc::new(Process::new(now, entropy));
         let running = Running {
             run: guests::run_of(&state.bed, host),
             process: Arc::clone(&process),
