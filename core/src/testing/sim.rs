@@ -56,6 +56,7 @@ mod trace;
 mod weeks;
 mod world;
 
+use alloc::format;
 use alloc::vec::Vec;
 
 #[doc(hidden)]
@@ -106,7 +107,7 @@ pub struct Options {
     /// Whether the seed generates resending publishers, slow readers that pause, and short link
     /// faults, which must lose nothing.
     pub resending: bool,
-    /// Whether all stations lack credit, as those of 0.1.1 do. Credit shows on the wire when a
+    /// Whether all stations lack the capability for credit. Credit shows on the wire when a
     /// reader reads, so only such a run has the same trace under every [`Habit`]. The other kinds
     /// of run ignore this.
     pub without_credit: bool,
@@ -204,41 +205,30 @@ pub fn run(seed: u64, options: &Options) -> Outcomes {
 
 /// A fingerprint of the scenario that `seed` generates.
 ///
-/// A regression test stores it to detect that its seed now generates a different scenario.
+/// A regression test stores it to detect that its seed now generates a different scenario. It
+/// hashes the scenario's `Debug` form, so renaming a type or a field changes it too.
 pub fn drawn(seed: u64) -> u64 {
     let mut hash = hash::Hash::default();
     let plan = generate::plan(seed);
     let extra = extra_faults::ExtraFaults::draw(&plan);
-    hash.bytes(stable_text(&plan).as_bytes());
+    hash.bytes(format!("{plan:?}").as_bytes());
     if extra.is_any() {
-        hash.bytes(stable_text(&extra).as_bytes());
+        hash.bytes(format!("{extra:?}").as_bytes());
     }
     let group_keys = group_keys::GroupKeys::draw(&plan);
     if group_keys.on {
-        hash.bytes(stable_text(&group_keys).as_bytes());
+        hash.bytes(format!("{group_keys:?}").as_bytes());
     }
     let lookups = lookups::Lookups::draw(&plan);
     if lookups.on {
-        hash.bytes(stable_text(&lookups).as_bytes());
+        hash.bytes(format!("{lookups:?}").as_bytes());
     }
     let skew = clock_skew::ClockSkew::draw(&plan, group_keys.on, lookups.on, &extra.commits);
     if skew.is_any() {
-        hash.bytes(stable_text(&skew).as_bytes());
+        hash.bytes(format!("{skew:?}").as_bytes());
     }
     if let Some(limits) = small_limits::SmallLimits::draw(&plan) {
-        hash.bytes(stable_text(&limits).as_bytes());
+        hash.bytes(format!("{limits:?}").as_bytes());
     }
     hash.value() as u64
-}
-
-/// Formats part of a scenario for [`drawn`]. Users store fingerprints, so types have fixed labels,
-/// and a field that no such scenario uses is left out.
-fn stable_text(part: &dyn core::fmt::Debug) -> alloc::string::String {
-    alloc::format!("{part:?}")
-        .replace(", lapsed: []", "")
-        .replace("ClockSkew", "Afar")
-        .replace("ExtraFaults", "More")
-        .replace("GroupKeys", "Secrets")
-        .replace("LinkPlan", "WayPlan")
-        .replace("SubscriptionPlan", "Wanted")
 }
