@@ -87,7 +87,7 @@ pub struct StationConfig {
     pub(crate) batch_signatures: bool,
     pub(super) slow_subscribers: SlowSubscribers,
     pub(super) records: RecordsConfig,
-    /// Only the simulator clears this, to imitate a released station.
+    /// Only the simulator clears this, to imitate a station without that capability.
     pub(crate) has_credit: bool,
     pub(super) frames: FrameObserver,
 }

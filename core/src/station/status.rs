@@ -124,7 +124,7 @@ pub struct PeerStatus {
     /// holds the highest percentage since then, and the name of the limit that this refers to.
     pub behind: Option<(u8, &'static str)>,
     /// Whether the peer has this station's [`AccessRules`](crate::AccessRules). `None` without a
-    /// link, and for a peer that is too old to say.
+    /// link, and for a peer that cannot say.
     pub same_rules: Option<bool>,
     /// The peer's earlier publications have arrived or have been reported as a gap.
     pub complete_until: WallMs,

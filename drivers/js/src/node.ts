@@ -144,7 +144,7 @@ export class Node extends Opaque implements AsyncDisposable {
   /**
    * Returns a view of which members of a private realm are connected, by default once it has loaded
    * them. It rejects with `refused` and the reason `not_permitted` unless the stations'
-   * `--presence` includes this node, or `not_supported` if they are too old. A pass must name
+   * `--presence` includes this node, or `not_supported` if they lack presence. A pass must name
    * `REALM/_presence`.
    */
   async presence(realm: string, options: ViewOptions = {}): Promise<Presence> {

@@ -15,8 +15,8 @@ impl Node {
     /// connected. The stations' `--presence` must include this node.
     ///
     /// # Errors
-    /// [`NodeError::NoPresence`] if the stations refuse, or are too old. The call also fails if
-    /// they stay absent for as long as the node resends, by default five minutes.
+    /// [`NodeError::NoPresence`] if the stations refuse, or lack presence. The call also fails
+    /// if they stay absent for as long as the node resends, by default five minutes.
     ///
     /// # Examples
     /// ```no_run

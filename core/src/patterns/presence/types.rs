@@ -112,7 +112,7 @@ impl fmt::Display for Obstacle {
         let (what, advice) = match self {
             Self::NotSupported => (
                 "not supported by the station",
-                "upgrade it to 0.1.6 or later",
+                "use a station with the capability `presence`",
             ),
             Self::TooManyMembers => ("too large for this node", "raise limits.lanes"),
             Self::Station(SubscribeRefusal::NotAllowed) => (

@@ -251,7 +251,7 @@ pub(super) fn check(checker: &Checker) -> Vec<Violation> {
         let (name, described) = (world.name(fact.of.publisher), checker.describe(fact));
         let text = format!(
             "at {}, the outbox of {name} signed {described} again before its earlier signature had \
-             expired, for which a reader of 0.1.8 reports a conflict; call `done` only after the \
+             expired, for which a reader may report a conflict; call `done` only after the \
              write of a slot",
             world.time(at.date)
         );

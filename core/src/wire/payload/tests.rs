@@ -338,7 +338,7 @@ fn a_field_that_comes_twice_is_refused_by_name() {
     );
 }
 
-/// Release 0.1.5 writes and reads these bytes.
+/// Stored facts have these bytes.
 #[test]
 fn types_with_two_forms_keep_their_compact_bytes() {
     fn check<'de, T: Debug + PartialEq + Serialize + Deserialize<'de>>(value: T, bytes: &'de [u8]) {

@@ -50,12 +50,7 @@ pub(crate) struct TopArgs {
 pub(crate) async fn run(TopArgs { address, once }: TopArgs) -> Result<Exit, Failure> {
     let mut view = View::new(fetch(address, "/status").await?);
     let mut members = Members::default();
-    // A station before 0.1.6 has no such pages.
-    while let Ok(page) = fetch(address, &members.next_path()).await {
-        if members.update(page) {
-            break;
-        }
-    }
+    while !members.update(fetch(address, &members.next_path()).await?) {}
     view.members = members.select();
     if once || !format::stdout_is_screen() {
         sleep(REFRESH).await;

@@ -28,7 +28,7 @@ pub(crate) struct Others {
     station: StationHandle,
     link: Arc<Link>,
     records: Subject,
-    /// Releases up to 0.1.3 do not listen here. An empty message says that the stream exists.
+    /// An empty message here says that the stream exists.
     terms: Subject,
     /// Matches both subjects, so that they take one of the account's subscriptions.
     both: Subject,

@@ -196,7 +196,7 @@ class Node(BaseNode):
         """Loads the members of a private realm, and follows which of them are connected.
 
         Raises `Refused` with the reason "not_permitted" unless the stations' `--presence` includes
-        this node, or "not_supported" if they are too old. The options are those of `latest`.
+        this node, or "not_supported" if they lack presence. The options are those of `latest`.
         """
         presence = _thread_wait.wait(self._node.presence(realm, wait), timeout)
         return Presence(self._lifetime.adopt(presence), realm)

@@ -5,8 +5,7 @@
 //! it and plays its station (server). To test a station, `station_rig::Rig` plays its nodes
 //! (clients). The cases block their threads.
 //!
-//! Only the command uses this crate. Its items are no part of the public interface, but the command
-//! of release 0.1.4 must still compile against it.
+//! Only the command uses this crate. Its items are no part of the public interface.
 
 #![doc(hidden)]
 #![allow(missing_debug_implementations, reason = "only the command uses it")]

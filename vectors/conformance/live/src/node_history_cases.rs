@@ -31,9 +31,6 @@ pub const ALL: &[Case<Rig>] = &[
     ("history_floor", history_floor),
     ("history_resume", history_resume),
     ("history_gap", history_gap),
-];
-/// The command of release 0.1.4 runs only [`ALL`], on a rig that does not know its profile.
-pub(crate) const FURTHER: &[Case<Rig>] = &[
     ("history_checks", history_checks),
     ("history_order", history_order),
     ("history_numbers", sequence_vectors::history_sequences),

@@ -58,13 +58,7 @@ impl Kind {
             Self::History => {
                 let mut shared = Self::Subscriber.cases();
                 shared.retain(|(name, _)| AFTER_HISTORY.contains(name));
-                [
-                    node_history_cases::ALL,
-                    node_history_cases::FURTHER,
-                    batch_cases::ALL,
-                    &shared,
-                ]
-                .concat()
+                [node_history_cases::ALL, batch_cases::ALL, &shared].concat()
             }
             Self::Publisher => [
                 publisher_cases::ALL,

@@ -147,7 +147,7 @@ impl Builder {
         self.scenario.publishers = self.scenario.nodes.len();
     }
 
-    /// Release 0.1.3 reserves 10 s for each process, so it leaves epochs ahead of the clock.
+    /// Some keys reserve 10 s for each process, so they leave epochs ahead of the clock.
     fn add_key(&mut self) -> Key {
         let key = Key {
             index: self.lasting.len(),

@@ -207,7 +207,7 @@ const MESH: &[Row] = &[
     ],
     [
         "rules_unknown",
-        "a peer is too old to compare its access rules, and cannot enforce permissions",
+        "a peer cannot compare its access rules, and cannot enforce permissions",
         "upgrade that station",
     ],
     [
@@ -531,8 +531,8 @@ const ABSENCES: &[Row] = &[
 const PRESENCE: &[Row] = &[
     [
         "not_supported",
-        "the station is too old to say who is connected",
-        "upgrade it to 0.1.6 or later",
+        "the station cannot say who is connected",
+        "use a station with the capability `presence`",
     ],
     [
         "too_many_members",

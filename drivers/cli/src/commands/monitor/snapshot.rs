@@ -58,20 +58,15 @@ pub(crate) struct Snapshot {
     pub(crate) rejected_connections: Counts,
     pub(crate) tables: BTreeMap<String, Table>,
     pub(crate) peers: Vec<Peer>,
-    /// The backlog at which a peer's ring overflows. A station of 0.1.1 does not send this field.
-    #[serde(default)]
+    /// The backlog at which a peer's ring overflows.
     pub(crate) peer_ring_items: u64,
     /// The same limit in bytes.
-    #[serde(default)]
     pub(crate) peer_ring_bytes: u64,
-    /// A station of 0.1.1 does not send this field.
-    #[serde(default)]
     pub(crate) kept: Vec<Kept>,
     /// The links with the most unanswered publications come first.
     pub(crate) links: Vec<Link>,
     pub(crate) links_omitted: usize,
-    /// Those with the most subscriptions and open calls. Stations up to 0.1.4 do not send them.
-    #[serde(default)]
+    /// Those with the most subscriptions and open calls.
     pub(crate) users: Vec<User>,
     /// The topics with the most lag come first.
     pub(crate) topics: Vec<Topic>,
@@ -90,8 +85,6 @@ pub(crate) struct Peer {
     pub(crate) id: String,
     pub(crate) connected: bool,
     pub(crate) backlog: u64,
-    /// A station of 0.1.1 sends neither this field nor the next.
-    #[serde(default)]
     pub(crate) backlog_bytes: u64,
     pub(crate) same_rules: Option<bool>,
     pub(crate) last_error: Option<String>,
@@ -103,7 +96,6 @@ pub(crate) struct Kept {
     pub(crate) realm: String,
     pub(crate) writable: bool,
     /// Whether the realm refuses publications because of its size.
-    #[serde(default)]
     pub(crate) full: bool,
     pub(crate) entries: u64,
     pub(crate) bytes: u64,
@@ -115,17 +107,12 @@ pub(crate) struct Kept {
     pub(crate) commit_time_us: u64,
     pub(crate) failed_commits: u64,
     pub(crate) damaged_reads: u64,
-    #[serde(default)]
     pub(crate) failed_reads: u64,
     /// The entries that the size limit removed before their age.
-    #[serde(default)]
     pub(crate) evicted: u64,
     /// The values of `keep_last`, their bytes, and the bytes that they may use.
-    #[serde(default)]
     pub(crate) values: u64,
-    #[serde(default)]
     pub(crate) value_bytes: u64,
-    #[serde(default)]
     pub(crate) value_capacity: u64,
     /// The size that the age needs at the present rate, once the station knows that.
     pub(crate) needed_bytes: Option<u64>,
@@ -146,7 +133,6 @@ pub(crate) struct Link {
     pub(crate) subscriptions: u64,
     pub(crate) unanswered: u64,
     /// Whether the realm of the node's last request does not admit it.
-    #[serde(default)]
     pub(crate) not_admitted: bool,
 }
 

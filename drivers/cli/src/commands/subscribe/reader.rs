@@ -250,7 +250,7 @@ impl<'a> Reader<'a> {
         let realm = realm::name(self.args.node.realm.as_deref(), &self.args.filter);
         let line = match self.args.complete.demand() {
             Some(_) => format!(
-                "cannot read the tallies: no station of release 0.1.4 or later keeps realm {realm:?}. start one with --data DIR --keep REALM, or omit --complete"
+                "cannot read the tallies: no station keeps realm {realm:?}. start one with --data DIR --keep REALM, or omit --complete"
             ),
             None => format!(
                 "cannot read the history: no station keeps realm {realm:?}. start one with --data DIR --keep REALM, or omit --until, --since and --last"

@@ -167,7 +167,6 @@ pub(super) fn save_keep_last(
         return Ok(());
     }
     edit(folder, |station| match filters.is_empty() {
-        // Release 0.1.4 would refuse even an empty list.
         true => remove(station, "keep_last"),
         false => station["keep_last"] = value(Array::from_iter(&filters)),
     })?;

@@ -115,7 +115,7 @@ fn a_live_reader_ignores_the_older_replica_once_it_has_a_tally_of_the_newer_one(
     life.close(&mut older);
     for (arrivals, is_silent) in [([2, 3, 0, 1, 5], true), ([0, 1, 2, 3, 5], false)] {
         let part = Part(arrivals.map(|at| &life.lines[at]).into());
-        assert_eq!(part.passes_released("**", Demand::default()), is_silent);
+        assert_eq!(part.passes_live("**", Demand::default()), is_silent);
         assert_eq!(
             verdict(complete(), &text(part.0)),
             "skipped starts_late new_outbox"

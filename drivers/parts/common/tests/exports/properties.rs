@@ -178,9 +178,8 @@ impl Part<'_> {
         })
     }
 
-    /// Release 0.1.4 refuses every hole, and gives all tallies to one checker in the file's order.
-    /// A live reader does the same.
-    pub(crate) fn passes_released(&self, filter: &str, demand: Demand) -> bool {
+    /// A live reader refuses every hole, and gives all tallies to one checker in their order.
+    pub(crate) fn passes_live(&self, filter: &str, demand: Demand) -> bool {
         let mut checker = Checker::new(filter, 100);
         for line in &self.0 {
             if let Content::Tally(signed) = &line.content {
@@ -281,7 +280,7 @@ fn try_subsets(events: &[Event], from: usize) -> BTreeSet<WallMs> {
                 assert!(!is_proved(line), "{subset:b} on {filter}: {proofs:?}");
                 let is_demanded =
                     Some(line.date) > from && !kept.has_bystander(line.publisher, filter);
-                if passes && is_demanded && !kept.passes_released(filter, demand) {
+                if passes && is_demanded && !kept.passes_live(filter, demand) {
                     newly_hidden.insert(line.outbox);
                 }
             }

@@ -82,7 +82,7 @@ async fn only_the_upload_with_the_save_replaces_its_unfinished_stream() {
     };
     let site = site_with_save(&mut nats);
     let save = site.shell("ls data/saved-for-upload/*").exits(0).out();
-    // Release 0.1.6 leaves this stream if it is killed.
+    // An upload of release 0.1.6 has left a stream of this format if it was killed.
     let unfinished = json!({
         "name": log_stream(),
         "subjects": ["tidings.default.upload.random"],
