@@ -7,11 +7,11 @@ use allocation_counter::measure;
 use tidings::Verification;
 use tidings::code::{DropReason, ObjectFault};
 use tidings::crypto::Signer;
-use tidings::sim::fake_signer;
 use tidings_benches::attack::{Victim, strangers};
 use tidings_benches::fan_out::FanOut;
 use tidings_benches::fixtures::{Facts, Key, TOPIC, after, draft, key, payload, resigned, view};
 use tidings_benches::reader::{PER_READ, Reader, Setup};
+use tidings_sim::fake_signer;
 
 const COUNT: usize = 1024;
 const ATTACKS: usize = 64;

@@ -38,9 +38,15 @@ pub mod endpoint {
 }
 
 /// What the fuzz targets share with the simulator.
-#[cfg(feature = "__fakes")]
+#[cfg(feature = "__sim")]
 pub mod fakes {
     pub use crate::testing::fakes::*;
+}
+
+/// What the simulator needs to observe clients and stations, and to predict their timers.
+#[cfg(feature = "__sim")]
+pub mod sim {
+    pub use crate::testing::hooks::*;
 }
 
 /// What the tokio driver needs to run its nodes on a test bed.

@@ -39,7 +39,7 @@ mod coordinator;
 mod crowds;
 mod cursor;
 mod dead_letters;
-#[cfg(feature = "sim")]
+#[cfg(feature = "__sim")]
 pub(crate) mod decision;
 mod duplicates;
 mod fallback;

@@ -7,13 +7,13 @@ use allocation_counter::measure;
 use tidings::code::ObjectFault;
 use tidings::crypto::Signer;
 use tidings::pump::{LinkIo, Machine};
-use tidings::sim::{START, entropy, fake_signer};
 use tidings::wire::{Body, Draft, Via, event_head};
 use tidings::{
     Action, Answer, Binding, Client, ClientConfig, Duration, Instant, Intake, Item, LinkEvent,
     Mode, NodeId, Now, OnFull, RealmId, Seed, Sources, Station, StationConfig, StationRef,
     Subscribe, SubscriptionId, Verification,
 };
+use tidings_sim::{START, entropy, fake_signer};
 
 const TOPIC: &str = "weather/acme/app/days/measured_v1";
 /// Enough events for entries to expire as fast as they are added.

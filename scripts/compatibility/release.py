@@ -42,6 +42,8 @@ WITH_PACKAGE = ("env", f"PYTHONPATH={TARGET}/python/site")
 UNOPTIMISED = "--config=profile.test.package.tidings.opt-level=0"
 # These examples are tools for the project's own tests and measurements.
 TOOLS = {"faulty_loop", "idle_links", "sim", "traces"}
+# Only those tools and the tests use these features.
+TOOL_FEATURES = {"__fakes", "sim"}
 
 # A package, a target or a dependency, as `cargo metadata` describes it.
 Metadata = dict[str, Any]
@@ -131,7 +133,8 @@ def current_crates() -> dict[str, Path]:
 def write_examples(crate: Metadata, current: dict[str, Path]) -> None:
     """Writes a package that has a crate's examples as its tests, and uses the current crates."""
     name = f"released-{crate['name']}"
-    itself = {"name": crate["name"], "features": list(crate["features"])}
+    features = [each for each in crate["features"] if each not in TOOL_FEATURES]
+    itself = {"name": crate["name"], "features": features}
     dependencies = [
         each | {"path": current.get(each["name"])}
         for each in [*crate["dependencies"], itself]

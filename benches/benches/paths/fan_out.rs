@@ -3,10 +3,10 @@
 //! Signatures are fake, because a verification would hide the cost of the links.
 
 use criterion::Criterion;
-use tidings::sim::fake_signer;
 use tidings_benches::fan_out::FanOut;
 use tidings_benches::fixtures::Key;
 use tidings_benches::reader::PER_READ;
+use tidings_sim::fake_signer;
 
 use crate::{group, stateful};
 

@@ -8,7 +8,6 @@ use std::hint::black_box;
 
 use tidings::crypto::{Profile, PublicKey, Seal, SecretKey, SignError, Signer, Subkey};
 use tidings::record::{RecordDraft, Statement, Subject, Term, key_id};
-use tidings::sim::fake_signer;
 use tidings::tls::NodeKey;
 use tidings::wire::{Draft, MAX_BATCH};
 use tidings::{AccessRules, Admission, Batches, PublicationHash, StationConfig, Verification};
@@ -18,6 +17,7 @@ use tidings_benches::fixtures::{
     Facts, Key, START, TOPIC, after, batched, draft, key, payload, period, realm, resigned, view,
 };
 use tidings_benches::reader::{PER_READ, Reader, Setup};
+use tidings_sim::fake_signer;
 
 /// Events per workload, with and without Ed25519.
 const FEW: usize = 32;

@@ -4,7 +4,6 @@ use allocation_counter::measure;
 use tidings::crypto::Signer;
 use tidings::pump::LinkIo;
 use tidings::record::{RecordDraft, Statement, key_id};
-use tidings::sim::fake_signer;
 use tidings::wire::{Route, publish_head};
 use tidings::{
     ClientConfig, Duration, Intake, Item, Now, OnFull, Sources, Station, StationConfig, Subscribe,
@@ -13,6 +12,7 @@ use tidings::{
 use tidings_benches::fixtures::{Facts, Key, START, after, realm};
 use tidings_benches::node::{Node, station};
 use tidings_benches::reader::FILTER;
+use tidings_sim::fake_signer;
 
 const CACHE_LIFE_SECONDS: u64 = 300;
 const PUBLISHERS: u64 = 1000;

@@ -7,12 +7,12 @@ use tidings::crypto::Signer;
 use tidings::presence::Status;
 use tidings::pump::Machine;
 use tidings::record::{RecordDraft, Statement, Term, key_id};
-use tidings::sim::{entropy, fake_signer};
 use tidings::{
     AccessRules, Binding, BytesMut, Client, ClientConfig, LinkEvent, LinkId, Seed, Station,
     StationConfig, StationRef,
 };
 use tidings_benches::fixtures::{after, realm};
+use tidings_sim::{entropy, fake_signer};
 
 const MEMBERS: usize = 50_000;
 

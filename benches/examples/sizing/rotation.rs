@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use tidings::sim::Deployment;
+use tidings_sim::Deployment;
 
 const MEMBERS: u64 = 10_000;
 const DISTRIBUTOR: u64 = 0;

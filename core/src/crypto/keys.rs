@@ -138,7 +138,7 @@ pub struct PublicKey {
 #[derive(Clone)]
 enum Form {
     Ed25519(VerifyingKey),
-    #[cfg(feature = "__fakes")]
+    #[cfg(feature = "__sim")]
     Fake([u8; 32]),
 }
 
@@ -150,9 +150,9 @@ impl PublicKey {
     pub fn decode(profile: Profile, bytes: &[u8; 32]) -> Result<Self, KeyError> {
         let form = match profile.0 {
             Kind::Ed25519 => Form::Ed25519(verify::decode(bytes)?),
-            #[cfg(feature = "__fakes")]
+            #[cfg(feature = "__sim")]
             Kind::Fake if *bytes == [0; 32] => return Err(KeyError::SmallOrder),
-            #[cfg(feature = "__fakes")]
+            #[cfg(feature = "__sim")]
             Kind::Fake => Form::Fake(*bytes),
         };
         Ok(Self {
@@ -166,7 +166,7 @@ impl PublicKey {
     pub fn as_bytes(&self) -> &[u8; 32] {
         match &self.form {
             Form::Ed25519(key) => key.as_bytes(),
-            #[cfg(feature = "__fakes")]
+            #[cfg(feature = "__sim")]
             Form::Fake(bytes) => bytes,
         }
     }
@@ -175,7 +175,7 @@ impl PublicKey {
     pub const fn profile(&self) -> Profile {
         match &self.form {
             Form::Ed25519(_) => Profile::ED25519,
-            #[cfg(feature = "__fakes")]
+            #[cfg(feature = "__sim")]
             Form::Fake(_) => Profile::FAKE,
         }
     }
@@ -199,13 +199,13 @@ impl PublicKey {
     pub fn verify_parts(&self, parts: &[&[u8]], signature: &[u8; 64]) -> bool {
         match &self.form {
             Form::Ed25519(key) => verify::verify(key, parts, signature),
-            #[cfg(feature = "__fakes")]
+            #[cfg(feature = "__sim")]
             Form::Fake(key) => Self::fake_signature(key, parts) == *signature,
         }
     }
 
     /// Computes the keyed hash that the fake profile uses as a signature.
-    #[cfg(feature = "__fakes")]
+    #[cfg(feature = "__sim")]
     pub(crate) fn fake_signature(key: &[u8; 32], parts: &[&[u8]]) -> [u8; 64] {
         let mut hash = sha2::Sha256::new_with_prefix(key);
         for part in parts {

@@ -12,7 +12,7 @@ pub struct Profile(pub(super) Kind);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Ed25519,
-    #[cfg(feature = "__fakes")]
+    #[cfg(feature = "__sim")]
     Fake,
 }
 
@@ -20,15 +20,15 @@ impl Profile {
     /// Ed25519 (RFC 8032) with strict verification.
     pub const ED25519: Self = Self(Kind::Ed25519);
 
-    /// A keyed hash in place of signatures, exposed only through `tidings::sim`.
-    #[cfg(feature = "__fakes")]
+    /// A keyed hash in place of signatures, only for the simulator and the fuzz targets.
+    #[cfg(feature = "__sim")]
     pub(crate) const FAKE: Self = Self(Kind::Fake);
 
     /// The profiles of this build. Only a station's log uses the list, and stations need `alloc`.
     #[cfg(feature = "alloc")]
     pub(crate) const ALL: &[Self] = &[
         Self::ED25519,
-        #[cfg(feature = "__fakes")]
+        #[cfg(feature = "__sim")]
         Self::FAKE,
     ];
 
@@ -36,7 +36,7 @@ impl Profile {
     pub const fn name(self) -> &'static str {
         match self.0 {
             Kind::Ed25519 => "ed25519",
-            #[cfg(feature = "__fakes")]
+            #[cfg(feature = "__sim")]
             // Same length as the real name, so that frame sizes match.
             Kind::Fake => "fakesig",
         }
@@ -46,7 +46,7 @@ impl Profile {
     pub const fn alg(self) -> &'static str {
         match self.0 {
             Kind::Ed25519 => "Ed25519",
-            #[cfg(feature = "__fakes")]
+            #[cfg(feature = "__sim")]
             Kind::Fake => "FakeSig",
         }
     }

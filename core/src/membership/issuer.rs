@@ -22,8 +22,8 @@ mod adoption;
 mod confirmed;
 mod extension;
 mod issued;
-#[cfg(any(feature = "sim", feature = "testbed"))]
-pub(crate) mod memory;
+#[cfg(any(feature = "__sim", feature = "testbed"))]
+pub mod memory;
 mod order;
 mod renewal;
 mod schedule;
@@ -31,7 +31,7 @@ mod step;
 mod submission;
 mod term_change;
 mod terms;
-#[cfg(all(test, feature = "sim"))]
+#[cfg(all(test, feature = "__sim"))]
 mod tests;
 mod versions;
 

@@ -143,7 +143,7 @@ pub struct Station {
     drain_deadline: Option<Instant>,
     sweep_deadline: Option<Instant>,
     /// Set by the simulator, which cannot see on the wire when a parked publication is decided.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "__sim")]
     pub(crate) decisions: Option<alloc::vec::Vec<crate::station::decision::Decision>>,
     #[cfg(feature = "testbed")]
     journal: crate::journal::Journal,
@@ -189,7 +189,7 @@ impl Station {
             draining: false,
             drain_deadline: None,
             sweep_deadline: None,
-            #[cfg(feature = "sim")]
+            #[cfg(feature = "__sim")]
             decisions: None,
             #[cfg(feature = "testbed")]
             journal: crate::journal::Journal::new(None),

@@ -9,11 +9,13 @@ use crate::LinkId;
 
 /// What a station has done with one `publish` frame.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Decision {
-    pub(crate) link: LinkId,
-    pub(crate) id: u64,
+pub struct Decision {
+    /// The link on which the frame arrived.
+    pub link: LinkId,
+    /// The frame's id.
+    pub id: u64,
     /// Whether it refused the publication or turned it back.
-    pub(crate) refused: bool,
+    pub refused: bool,
 }
 
 impl Decision {

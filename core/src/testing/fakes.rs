@@ -1,12 +1,14 @@
-//! Cheap and repeatable stand-ins for keys, entropy and an external log.
+//! Cheap and repeatable stand-ins for keys, entropy, an external log and a store of records.
 //!
 //! The simulator exports them. The fuzz targets use them without compiling the simulator.
 
 mod external_log;
+mod record_store;
 
 use sha2::{Digest, Sha256};
 
 pub use self::external_log::{ExternalLog, LogDriver};
+pub use self::record_store::Store;
 use crate::crypto::{Profile, PublicKey, SignError, Signer};
 use crate::{Entropy, WallMs};
 

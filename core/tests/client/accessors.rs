@@ -3,10 +3,10 @@
 use tidings::crypto::{PeriodKey, PublicKey, Signer, SubkeyCache, SubkeySlot};
 use tidings::inbound::continuity::{Accepted, Continuity, Resume};
 use tidings::ring::Ring;
-use tidings::sim::FAKE_PROFILE;
 use tidings::wire::cbor::{Reader, Writer};
 use tidings::wire::{Position, Publication, Via};
 use tidings::{Item, NodeId, RunId};
+use tidings_sim::FAKE_PROFILE;
 
 use crate::common::{self, Fact, Node, at, items, open, seed, signer};
 

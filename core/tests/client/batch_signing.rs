@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidings::code::{CloseReason, OutcomeCode};
 use tidings::crypto::{Profile, SignError, Signer};
-use tidings::sim::FAKE_PROFILE;
 use tidings::wire::capability::BATCH;
 use tidings::wire::{self, Frame, Phase, Publication};
 use tidings::{
     Action, Batches, Client, ClientConfig, ClientLimits, Intake, Now, Outcome, PublicationHash,
     Publish, RealmId, StationRef, Ticket,
 };
+use tidings_sim::FAKE_PROFILE;
 
 use crate::common::{self, Far, TOPIC, at, base_config, counter, move_to, realm, signer};
 

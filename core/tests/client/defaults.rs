@@ -1,10 +1,10 @@
 //! What a client does if the program chooses nothing.
 
-use tidings::sim::Net;
 use tidings::{
     ClientConfig, Duration, Item, Notice, Publish, Refusal, Sources, StationConfig, StationLimits,
     Subscribe, SubscriptionId,
 };
+use tidings_sim::Net;
 
 use crate::common::pubsub::{facts, publish, subscribe};
 use crate::common::{NOTHING, Node, TOPIC, at, client, items, ms, open, realm, secs, signer};

@@ -1,7 +1,7 @@
 //! End-to-end delivery through clients and stations, with a simulated clock.
 
-use tidings::sim::{Net, fake_signer};
 use tidings::{Delivery, Item, Mode, Notice, OnFull, Outcome, Publish, Sources, StationConfig};
+use tidings_sim::{Net, fake_signer};
 
 use crate::common::pubsub::PubSub;
 use crate::common::{TOPIC, base_config, lagging, ms, open, realm, secs};

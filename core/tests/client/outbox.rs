@@ -10,8 +10,8 @@ use std::task::Waker;
 
 use tidings::code::PublishRefusal::{DedupFull, NotAllowed, NotPermitted, TopicsFull};
 use tidings::outbox::{Answer, Cause, Queue, Request, Row, Sender, Signature, Unsendable, admit};
-use tidings::sim::{FrameKind, Net, Script, ScriptedStation};
 use tidings::{Duration, Publish, StationConfig, WallMs};
+use tidings_sim::{FrameKind, Net, Script, ScriptedStation};
 
 use crate::common::{TOPIC, base_config, open, realm, secs, signer};
 

@@ -1,12 +1,12 @@
 //! A refusal names its reason and changes nothing.
 
 use tidings::code::{CloseReason, DiagnosticCode, ObjectFault};
-use tidings::sim::{entropy, fake_signer};
 use tidings::topic::{NameFault, TopicName};
 use tidings::{
     Answer, Binding, ClientLimits, Intake, LinkEvent, Misuse, Now, Publish, Refusal, Sources,
     Station, StationConfig, StationLimits, StationRef, Verification, WallMs,
 };
+use tidings_sim::{entropy, fake_signer};
 
 use crate::common::{
     self, Fact, Far, Node, TOPIC, asked, at, base_config, client, lagging, numbers, open, realm,

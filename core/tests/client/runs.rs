@@ -1,7 +1,6 @@
 //! Runs between a publisher, stations and subscribers.
 
 use tidings::code::ObjectFault;
-use tidings::sim::{FAKE_PROFILE, Net};
 use tidings::wire::cbor::Writer;
 use tidings::wire::{
     DEFAULT_MAX_FRAME, Event, Frame, Object, Publication, PublishedRun, Run, Via, capability,
@@ -10,6 +9,7 @@ use tidings::{
     Batches, Intake, Item, LinkError, OnFull, Outcome, Publish, Sources, StationConfig,
     StationLimits, StationRef, Subscribe, Verification,
 };
+use tidings_sim::{FAKE_PROFILE, Net};
 
 use crate::batch_verifying::{batch, verify};
 use crate::common::pubsub::{facts, notices, publish_on, subscribe};

@@ -15,7 +15,6 @@ use tidings::code::ObjectFault;
 use tidings::crypto::Signer;
 use tidings::link::{HandshakeStep, Link, LinkSettings, PROBE_EVERY_MAX};
 use tidings::pump::Machine;
-use tidings::sim::{START, entropy, fake_signer};
 use tidings::wire::{
     self, Body, Draft, Event, Frame, FrameSplit, Phase, Publication, Role, Via, next_frame,
 };
@@ -24,6 +23,7 @@ use tidings::{
     LinkEvent, LinkId, NodeId, Notice, Now, OnFull, Question, RealmId, RunId, Seed, Sources,
     Station, StationConfig, StationRef, Subscribe, SubscriptionId, VerifyJob, WallMs,
 };
+use tidings_sim::{START, entropy, fake_signer};
 
 pub const TOPIC: &str = "weather/acme/app/days/measured_v1";
 /// The epoch of test publishers, earlier than any subscription.

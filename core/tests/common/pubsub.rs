@@ -1,9 +1,9 @@
 //! Real clients and stations on a simulated network.
 
-use tidings::sim::Net;
 use tidings::{
     Item, Notice, Publish, Refusal, StationConfig, StationLimits, Subscribe, SubscriptionId,
 };
+use tidings_sim::Net;
 
 use super::{TOPIC, base_config, ms, realm, secs, signer};
 

@@ -9,13 +9,13 @@ use tidings::embedded::{
 use tidings::inbound::continuity::ContinuityEvent;
 use tidings::inbound::lane::LaneItem;
 use tidings::pump::Machine;
-use tidings::sim::{ScriptedStation, entropy, fake_signer};
 use tidings::store::{MemoryStore, Retention};
 use tidings::wire::{self, Body, Draft, Frame, Via};
 use tidings::{
     Action, Batches, Binding, Client, ClientConfig, Instant, LinkEvent, LinkId, NodeId, Now,
     Publish, RealmId, Rng, Seed, StationConfig, StationRef, Turn, WallMs,
 };
+use tidings_sim::{ScriptedStation, entropy, fake_signer};
 
 pub(crate) const REALM: RealmId = RealmId::new([7; 32]);
 pub(crate) const TOPIC: &str = "plant/hall/a";

@@ -1,10 +1,10 @@
 //! A node that resumes from the log of a kept realm.
 
 use tidings::embedded::{Config, Node, Sources, Storage, SubscriptionId};
-use tidings::sim::{ScriptedStation, entropy};
 use tidings::store::Request;
 use tidings::wire::Draft;
 use tidings::{Duration, Now, Publish, RealmId};
+use tidings_sim::{ScriptedStation, entropy};
 
 use crate::device::{Device, NOTHING, REALM, START, TOPIC, config, draft, keeping, signed};
 use crate::sleeping::{checkpoint, resume};

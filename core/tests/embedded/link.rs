@@ -2,9 +2,9 @@
 
 use tidings::code::{OutcomeCode, PublishRefusal, SubscribeRefusal};
 use tidings::embedded::Refusal;
-use tidings::sim::{FrameKind, Script};
 use tidings::wire::{Frame, Progress};
 use tidings::{AccessRules, Admission, Binding, LinkError, WallMs};
+use tidings_sim::{FrameKind, Script};
 
 use crate::device::{Device, NOTHING, REALM, config, id_of, station_config};
 

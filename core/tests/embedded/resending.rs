@@ -6,7 +6,7 @@ use tidings::Duration;
 use tidings::code::{OutcomeCode, PublishRefusal};
 use tidings::crypto::{Profile, SignError, Signer};
 use tidings::embedded::{Config, Refusal, Sources};
-use tidings::sim::{FrameKind, Script, fake_signer};
+use tidings_sim::{FrameKind, Script, fake_signer};
 
 use crate::device::{Device, TOPIC, config};
 

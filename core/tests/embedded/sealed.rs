@@ -4,7 +4,7 @@ use tidings::code::SealPolicy;
 use tidings::crypto::{PeriodKey, Seal, Subkey};
 use tidings::embedded::Refusal;
 use tidings::keyring::{KeyPeriod, KeySelector, NoKey};
-use tidings::sim::fake_signer;
+use tidings_sim::fake_signer;
 
 use crate::device::{Device, NOTHING, REALM, START, TOPIC, draft, id_of};
 

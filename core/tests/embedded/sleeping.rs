@@ -2,8 +2,8 @@
 
 use proptest::prelude::*;
 use tidings::embedded::{Node, Refusal, Sources, Storage, SubscriptionId};
-use tidings::sim::entropy;
 use tidings::wire::{LanePosition, Positions};
+use tidings_sim::entropy;
 
 use crate::device::{Device, NOTHING, REALM, START, TOPIC, config, id_of};
 

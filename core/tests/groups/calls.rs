@@ -5,9 +5,9 @@ pub(crate) mod tampering;
 
 use tidings::call::{Call, CallError, CallId, MAX_BODY, ServiceId, Suite};
 use tidings::code::SubscribeRefusal;
-use tidings::sim::{Deployment, FrameKind, Script};
 use tidings::wire::{self, Frame, Phase};
 use tidings::{AccessRules, Admission, Duration};
+use tidings_sim::{Deployment, FrameKind, Script};
 
 use crate::common::{Fact, Far, secs};
 

@@ -16,12 +16,12 @@ mod storage;
 
 use tidings::code::{PublishRefusal, UnopenedReason};
 use tidings::distributor::{DistributorConfig, DistributorStatus};
-use tidings::sim::{self, Deployment};
 use tidings::wire::{self, Frame, Phase};
 use tidings::{
     Delivery, Duration, GroupId, GroupStatus, Item, Notice, Publish, Refusal, Sources,
     SubscriptionId,
 };
+use tidings_sim::{self as sim, Deployment};
 
 use crate::common::{Far, lagging};
 

@@ -3,12 +3,12 @@
 use tidings::code::{SealPolicy, UnopenedReason};
 use tidings::crypto::{PeriodKey, Seal, Signer, Subkey};
 use tidings::keyring::{KeyPeriod, KeySelector};
-use tidings::sim::START;
 use tidings::wire::{self, Body, Draft};
 use tidings::{
     Action, Answer, AskId, Client, ClientConfig, Group, GroupId, Item, KeyPeriods, KeyQuestion,
     Misuse, Notice, Now, Question, Subscribe, Token, WallMs,
 };
+use tidings_sim::START;
 
 use crate::common::{Fact, Node, at, base_config, id_of, open, realm, signer};
 

@@ -3,8 +3,8 @@
 use tidings::SourceAnswer;
 use tidings::code::{DiagnosticCode, ObjectFault, SealPolicy, UnopenedReason};
 use tidings::keyring::{KeyPeriod, KeySelector};
-use tidings::sim::START;
 use tidings::{Action, Answer, ClientLimits, Group, KeyPeriods, Misuse, Question, Sources, WallMs};
+use tidings_sim::START;
 
 use super::member::{Member, R, key_id, keys, refusal, sealed, told};
 use crate::common::{Fact, at, base_config, counter, items, lagging, open, realm, signer};

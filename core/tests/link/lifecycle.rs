@@ -3,12 +3,12 @@
 use tidings::code::CloseReason;
 use tidings::link::PROBE_EVERY;
 use tidings::pump::Machine;
-use tidings::sim::Net;
 use tidings::wire::{Frame, Hello, Phase};
 use tidings::{
     Action, Client, Duration, Instant, Item, LinkError, LinkEvent, LinkState, Notice, Now, Publish,
     StationConfig, StationRef, Subscribe, WallMs,
 };
+use tidings_sim::Net;
 
 use crate::common::{
     self, Far, Node, at, base_config, closed, counter, open, probing_client, probing_station, secs,

@@ -5,10 +5,10 @@ use std::ops::RangeInclusive;
 use tidings::code::CloseReason;
 use tidings::crypto::Signer;
 use tidings::pump::LinkIo;
-use tidings::sim::START;
 use tidings::wire::capability::SLOW_LINKS;
 use tidings::wire::{self, Body, DEFAULT_MAX_FRAME, Draft, Frame, Phase, Route};
 use tidings::{Intake, LinkEvent, NodeId, Now, Station, StationConfig, StationLimits};
+use tidings_sim::START;
 
 use crate::common::{self, EPOCH, Far, TOPIC, at, closed, counter, kind, move_to, realm, signer};
 

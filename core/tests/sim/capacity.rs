@@ -1,7 +1,7 @@
 //! If the capacity suffices for the work, the work ends.
 
 use tidings::Duration;
-use tidings::sim::{Burst, Options, Outage, Workload, run};
+use tidings_sim::{Burst, Options, Outage, Workload, run};
 
 /// The longest payload that fits a frame of 1 MiB, rounded down.
 const LARGEST: u64 = 1_047_000;

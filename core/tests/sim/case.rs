@@ -1,6 +1,6 @@
 //! Checks that a seed passes, and that it still reaches the case for which a test keeps it.
 
-use tidings::sim::{Options, run};
+use tidings_sim::{Options, run};
 
 /// Selects every act of a seed.
 pub(crate) const ALL: &[usize] = &[];

@@ -1,8 +1,8 @@
 //! Every answer that a station owes a client has a deadline.
 
 use tidings::inbound::queue::OnFull;
-use tidings::sim::{FrameKind, Script};
 use tidings::{Duration, LinkState, Outcome, Refusal, SubscriptionId};
+use tidings_sim::{FrameKind, Script};
 
 use crate::rig::{Rig, publication, subscription};
 

@@ -1,6 +1,6 @@
 //! Tests of the runs in which three hosts issue with one key for a year.
 
-use tidings::sim::{Options, run};
+use tidings_sim::{Options, run};
 
 #[test]
 fn first_seeds_pass() {

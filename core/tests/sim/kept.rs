@@ -1,6 +1,6 @@
 //! Tests of the runs with kept realms, and seeds that reach rare cases.
 
-use tidings::sim::{Options, Sabotage};
+use tidings_sim::{Options, Sabotage};
 
 use crate::case::{ALL, passes_through};
 use crate::caught_with;

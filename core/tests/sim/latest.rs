@@ -1,6 +1,6 @@
 //! Tests of the runs in which views follow several writers.
 
-use tidings::sim::{Options, run};
+use tidings_sim::{Options, run};
 
 #[test]
 fn first_seeds_pass() {

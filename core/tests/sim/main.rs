@@ -17,7 +17,7 @@ mod scripted;
 mod tallies;
 mod weeks;
 
-use tidings::sim::{Fault, Habit, Options, Outcomes, Sabotage, Tally, run, shrink};
+use tidings_sim::{Fault, Habit, Options, Outcomes, Sabotage, Tally, run, shrink};
 
 /// An injected bug must be detected within this many seeds.
 const SEEDS: u64 = 200;

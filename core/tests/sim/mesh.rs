@@ -1,6 +1,6 @@
 //! Tests of the mesh runs.
 
-use tidings::sim::{Habit, Options, Sabotage, Tally, run};
+use tidings_sim::{Habit, Options, Sabotage, Tally, run};
 
 use crate::case::{ALL, passes_through};
 use crate::caught_with;

@@ -1,7 +1,7 @@
 //! Seeds that cover rare cases, each with the fingerprint of its scenario. If a fingerprint
 //! changes, replace the row with a seed that covers the same case.
 
-use tidings::sim::{Options, drawn, run};
+use tidings_sim::{Options, drawn, run};
 
 use crate::case::passes_through;
 

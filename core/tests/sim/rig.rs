@@ -1,10 +1,10 @@
 //! One client connected to scripted stations.
 
-use tidings::sim::{Net, Script, ScriptedStation, fake_signer};
 use tidings::{
     ClientConfig, Duration, Item, Notice, OnFull, Outcome, Publish, RealmId, Sources,
     StationConfig, Subscribe, SubscriptionId,
 };
+use tidings_sim::{Net, Script, ScriptedStation, fake_signer};
 
 const TOPIC: &str = "test/values";
 

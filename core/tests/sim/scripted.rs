@@ -1,8 +1,8 @@
 //! The scripted station does what its script says.
 
 use tidings::code::{PublishRefusal, SubscribeRefusal};
-use tidings::sim::{FrameKind, Script};
 use tidings::{Duration, Outcome};
+use tidings_sim::{FrameKind, Script};
 
 use crate::rig::{Rig, subscription};
 

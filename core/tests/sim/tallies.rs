@@ -1,6 +1,6 @@
 //! Tests of the runs with tallies.
 
-use tidings::sim::{Options, Sabotage, run};
+use tidings_sim::{Options, Sabotage, run};
 
 use crate::caught_with;
 

@@ -1,6 +1,6 @@
 //! Tests of the runs that last for weeks.
 
-use tidings::sim::{Options, Sabotage, run};
+use tidings_sim::{Options, Sabotage, run};
 
 use crate::caught_with;
 

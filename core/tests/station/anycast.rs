@@ -1,9 +1,9 @@
 //! Anycasts that wait at a station for their subscriber.
 
 use tidings::crypto::Signer;
-use tidings::sim::Net;
 use tidings::wire::{self, Frame};
 use tidings::{ClientConfig, Publish, Sources, StationConfig, StationLimits, Subscribe};
+use tidings_sim::Net;
 
 use crate::common::pubsub::{facts, subscribe};
 use crate::common::{Fact, Far, TOPIC, at, counter, realm, secs, signer, station};

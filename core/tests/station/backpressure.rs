@@ -1,7 +1,7 @@
 //! Publishers wait for a subscriber that keeps reading, and only briefly for one that does not.
 
-use tidings::sim::Net;
 use tidings::{Action, ClientConfig, Intake, OnFull, Outcome, Ready};
+use tidings_sim::Net;
 
 use crate::common::pubsub::{facts, notices, publish, subscribe};
 use crate::common::{Fact, TOPIC, ms, open, secs, signer};

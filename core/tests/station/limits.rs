@@ -6,9 +6,9 @@
 mod fleet;
 
 use tidings::code::PublishRefusal;
-use tidings::sim::Net;
 use tidings::wire::{Frame, ResumeOutcome};
 use tidings::{Binding, Intake, LinkEvent, Misuse, Outcome, Publish, Refusal, Sources, Subscribe};
+use tidings_sim::Net;
 
 use crate::common::pubsub::subscribe;
 use crate::common::{Fact, Far, TOPIC, at, id_of, realm, secs, signer};

@@ -1,10 +1,10 @@
 //! A replay of few topics reads little of its log, and still has every fact and every gap.
 
-use tidings::sim::{ExternalLog, LogDriver};
 use tidings::store::{Event, MemoryStore, Retention};
 use tidings::wire::capability::{BATCH, CREDIT, HISTORY, TALLIES};
 use tidings::wire::{self, CreditLimits, Frame, History, Pace, SubscribePaced};
 use tidings::{Duration, Rng, Seed, StationConfig, WallMs, topic};
+use tidings_sim::{ExternalLog, LogDriver};
 
 use crate::common::{Fact, Far, at, id_of, realm, signer, station};
 use crate::scripted_nodes::{ScriptedNodes, config};

@@ -1,10 +1,10 @@
 //! Expiry, eviction and size limits in the rings, at their exact boundaries.
 
-use tidings::sim::Net;
 use tidings::wire::{self, Frame, Phase};
 use tidings::{
     ClientConfig, Duration, Instant, Intake, Item, Now, Publish, StationConfig, StationLimits,
 };
+use tidings_sim::Net;
 
 use crate::common::{self, Fact, Far, TOPIC, at, items, move_to, open, realm, signer, station};
 use crate::scripted_nodes::with_idle_reader;

@@ -1,11 +1,11 @@
 //! How a station treats slow subscribers, fast publishers and requests beyond its limits.
 
 use tidings::code::{GapReason, SubscribeRefusal};
-use tidings::sim::{Net, fake_signer};
 use tidings::{
     ClientConfig, ClientLimits, Item, Notice, OnFull, Outcome, Publish, RealmId, Refusal, Sources,
     StationConfig, StationLimits, Subscribe, Verification,
 };
+use tidings_sim::{Net, fake_signer};
 
 use crate::common::pubsub::{PubSub, facts, notices, publish, subscribe};
 use crate::common::{TOPIC, ms, open, realm, secs};

@@ -22,7 +22,7 @@ const RENEW_EVERY: usize = 32;
 
 impl Client {
     /// A reader of the subscription with this request id. Equal filters look alike on the wire.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "__sim")]
     pub(crate) fn reader_of(&self, link: crate::LinkId, request: u64) -> Option<SubscriptionId> {
         let id = self.upstream.find(link, request)?;
         self.upstream.readers(id).first().copied()

@@ -208,7 +208,7 @@ impl<T: PendingOutput> Connections<T> {
     }
 
     /// How many frames of the run at the front of a link's input have been handled.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "__sim")]
     pub(crate) fn run_handled(&self, link: LinkId) -> u8 {
         self.get(link).map_or(0, |found| found.run_handled)
     }

@@ -9,9 +9,12 @@ use core::cell::{Cell, RefCell};
 use super::{Issued, List, Listed, Refusal, merge};
 use crate::record::Subject;
 
+/// Why an issuer with a [`MemoryList`] has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Failure {
+pub enum Failure {
+    /// The issuer has refused.
     Refused(Refusal),
+    /// The list could not be written.
     DiskFull,
 }
 
@@ -21,10 +24,13 @@ impl From<Refusal> for Failure {
     }
 }
 
+/// The records that one key has signed.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct MemoryList {
-    pub(crate) entries: RefCell<Listed>,
-    pub(crate) is_disk_full: Cell<bool>,
+pub struct MemoryList {
+    /// The records.
+    pub entries: RefCell<Listed>,
+    /// Whether writes fail.
+    pub is_disk_full: Cell<bool>,
 }
 
 impl List for MemoryList {

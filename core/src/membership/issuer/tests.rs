@@ -5,7 +5,7 @@ use super::memory::{Failure, MemoryList};
 use super::*;
 use crate::crypto::SecretKey;
 use crate::record::{Statement, Term};
-use crate::sim::issuers::store::Store;
+use crate::testing::fakes::Store;
 use crate::{Duration, Instant, Now};
 
 const HOUR: u64 = 3_600_000;

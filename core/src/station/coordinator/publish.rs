@@ -398,7 +398,7 @@ impl Station {
         input: Option<&Submission<'_>>,
         admitted: Checked<Admitted>,
     ) {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "__sim")]
         crate::station::decision::Decision::record(&mut self.decisions, origin, admitted.is_err());
         record!(self, input.map(|it| Self::decision_entry(it, &admitted)));
         self.links.begin_publish(link);
@@ -424,7 +424,7 @@ impl Station {
 
     /// Asks the publisher for a single signature.
     fn turn_back(&mut self, (link, id): Origin) {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "__sim")]
         crate::station::decision::Decision::record(&mut self.decisions, (link, id), true);
         self.counts.turned_back += 1;
         self.links.answer(link, &Frame::SignSingly(id));

@@ -242,10 +242,10 @@ fn the_publisher_is_the_id_of_the_key() {
     assert!(!publication.verify(&stranger));
 }
 
-#[cfg(feature = "sim")]
+#[cfg(feature = "__sim")]
 #[test]
 fn a_machine_accepts_its_own_profile_alone() {
-    use crate::sim::{FAKE_PROFILE, fake_signer};
+    use crate::testing::fakes::{FAKE_PROFILE, fake_signer};
     let signer = fake_signer(3);
     let publisher = NodeId::of_key(FAKE_PROFILE.name(), &signer.public_key());
     let real = SecretKey::from_seed([1; 32]);

@@ -1,7 +1,7 @@
 //! With real stations, every loss is reported.
 
-use tidings::sim::START;
 use tidings::{Item, Notice, SubscriptionId};
+use tidings_sim::START;
 
 use super::word;
 use crate::common::pubsub::PubSub;

@@ -1,8 +1,8 @@
 //! When `finish` and `pub` stop waiting for a station.
 
 use tidings::internal::{DialStage, Progress, handle_dial_stage, tls_timeout};
-use tidings::sim::Net;
 use tidings::{Client, Duration, Publish, StationConfig, StationRef};
+use tidings_sim::Net;
 
 use crate::common::{TOPIC, at, base_config, client, move_to, ms, realm, secs, signer};
 

@@ -5,8 +5,8 @@ use std::task::Waker;
 use tidings::code::DiagnosticCode;
 use tidings::code::PublishRefusal::NotYetValid;
 use tidings::outbox::{Cause, Sender, Unsendable};
-use tidings::sim::Net;
 use tidings::{Sources, StationConfig, StationLimits, SubscriptionId};
+use tidings_sim::Net;
 
 use super::{OTHER, OTHER_TOPIC, Outbox};
 use crate::common::pubsub::{facts, notices, publish_on, subscribe};

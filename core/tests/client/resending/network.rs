@@ -1,11 +1,11 @@
 //! With a real station and a real reader, resending loses nothing.
 
 use tidings::code::NoticeCode;
-use tidings::sim::Net;
 use tidings::{
     Batches, Item, OnFull, Outcome, Refusal, Rng, Seed, Sources, StationConfig, StationLimits,
     SubscriptionId,
 };
+use tidings_sim::Net;
 
 use crate::common::pubsub::{facts, notices, publish, publish_on, subscribe};
 use crate::common::{TOPIC, base_config, counter, lagging, ms, open, realm, secs, signer};

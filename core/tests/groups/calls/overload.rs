@@ -2,8 +2,8 @@
 
 use tidings::call::{CallError, CallId, Suite};
 use tidings::code::PublishRefusal;
-use tidings::sim::Deployment;
 use tidings::{Duration, StationLimits};
+use tidings_sim::Deployment;
 
 use super::{CallerAndTarget, TARGET};
 use crate::common::secs;

@@ -1,9 +1,9 @@
 //! The test plays the station, and replays, alters and redirects call messages.
 
 use tidings::call::{Call, CallError, CallId, CallKey, Message, ServiceId, Suite};
-use tidings::sim::FAKE_PROFILE;
 use tidings::wire::{self, Body, Draft, Frame, Phase, Publication, capability};
 use tidings::{Client, RealmId, StationRef};
+use tidings_sim::FAKE_PROFILE;
 
 use crate::common::{Far, at, base_config, client, id_of, realm, signer};
 

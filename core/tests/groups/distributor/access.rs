@@ -7,8 +7,8 @@ use tidings::distributor::{DistributorConfig, NotReady, Pull, Restriction};
 use tidings::grant::{Capability, Grant, GrantError};
 use tidings::keyring::KeySelector;
 use tidings::record::{RecordError, Statement, Subject};
-use tidings::sim::Deployment;
 use tidings::{Group, GroupId, Publish, RealmId, Refusal, Token};
+use tidings_sim::Deployment;
 
 use super::{DISTRIBUTOR, MINUTE, Member, PREFIX, READER, WRITER, site, status};
 use crate::common::secs;

@@ -1,7 +1,7 @@
 //! Bursts that arrive before their key or their verdict.
 
-use tidings::sim::Deployment;
 use tidings::{Delivery, OnFull, Sources};
+use tidings_sim::Deployment;
 
 use super::{DISTRIBUTOR, Member, PREFIX, READER, WRITER, site};
 use crate::common::{lagging, secs};

@@ -5,9 +5,9 @@ use tidings::call::{Call, CallError};
 use tidings::distributor::{DistributorConfig, DistributorSecret, Pull, Restriction};
 use tidings::grant::Capability;
 use tidings::keyring::KeySelector;
-use tidings::sim::Deployment;
 use tidings::wire::cbor::Reader;
 use tidings::{Duration, WallMs};
+use tidings_sim::Deployment;
 
 use super::{DISTRIBUTOR, MINUTE, Member, PREFIX, READER, WRITER, site, status};
 

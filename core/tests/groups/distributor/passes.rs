@@ -9,8 +9,8 @@ use tidings::code::UnopenedReason;
 use tidings::distributor::{DistributorConfig, DistributorSecret};
 use tidings::pass::{PassDraft, segment};
 use tidings::record::{Inviter, Query, Record, Statement, TermDraft};
-use tidings::sim::Deployment;
 use tidings::{Admission, Duration, Item, Sources, topic};
+use tidings_sim::Deployment;
 
 use super::{DISTRIBUTOR, MINUTE, Member, PREFIX, WRITER};
 use crate::common::lagging;

@@ -5,9 +5,9 @@ use tidings::code::UnopenedReason::*;
 use tidings::code::{ObjectFault, SourceRefusal};
 use tidings::distributor::Pull;
 use tidings::keyring::KeySelector;
-use tidings::sim::Deployment;
 use tidings::wire::Body;
 use tidings::{Delivery, KeyPeriods, MemoryReport, Publish, Refusal};
+use tidings_sim::Deployment;
 
 use super::{DISTRIBUTOR, MINUTE, Member, PREFIX, READER, WRITER, publish_raw, site, status};
 use crate::calls::tampering::resign;

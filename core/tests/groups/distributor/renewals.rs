@@ -2,7 +2,7 @@
 
 use tidings::Duration;
 use tidings::distributor::DistributorSecret;
-use tidings::sim::Deployment;
+use tidings_sim::Deployment;
 
 use super::{DISTRIBUTOR, MINUTE, Member, WRITER, set_delay, site, status};
 

@@ -1,8 +1,8 @@
 //! A distributor that restarts.
 
 use tidings::distributor::{DistributorConfig, Restriction};
-use tidings::sim::Deployment;
 use tidings::{Group, Refusal, Token};
+use tidings_sim::Deployment;
 
 use super::{DISTRIBUTOR, MINUTE, Member, PREFIX, READER, WRITER, site, status};
 

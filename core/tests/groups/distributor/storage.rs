@@ -1,8 +1,8 @@
 //! A distributor whose driver stores its keys.
 
 use tidings::distributor::{DistributorConfig, KeySnapshot};
-use tidings::sim::Deployment;
 use tidings::{ConfigError, RealmId, Refusal};
+use tidings_sim::Deployment;
 
 use super::{DISTRIBUTOR, MINUTE, Member, READER, WRITER, site, status};
 

@@ -1,7 +1,7 @@
 //! What real clients receive from three stations.
 
-use tidings::sim::ExternalLog;
 use tidings::{ClientConfig, Notice, OnFull, Outcome, Subscribe};
+use tidings_sim::ExternalLog;
 
 use super::cluster::{BackboneCluster, PUBLISHER};
 use crate::common::pubsub::{facts, notices, publish};

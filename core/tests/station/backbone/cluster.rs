@@ -1,7 +1,7 @@
 //! Three stations on one log, with real clients.
 
-use tidings::sim::{ExternalLog, LogDriver, Net};
 use tidings::{Item, StationConfig, Subscribe, SubscriptionId};
+use tidings_sim::{ExternalLog, LogDriver, Net};
 
 use super::config;
 use crate::common::pubsub::publish;

@@ -2,9 +2,9 @@
 
 use tidings::backbone::{Event, Request};
 use tidings::code::PublishRefusal;
-use tidings::sim::{ExternalLog, LogDriver};
 use tidings::wire::{Frame, Phase, Position, ResumeOutcome, Subscribed};
 use tidings::{Action, Intake, Publish, Ready, RealmId, Refusal, StationConfig};
+use tidings_sim::{ExternalLog, LogDriver};
 
 use super::{MAX_ENTRY, config};
 use crate::common::{Fact, NOTHING, TOPIC, at, closed, realm, signer, station};

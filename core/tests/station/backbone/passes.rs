@@ -2,10 +2,10 @@
 
 use tidings::pass::PassDraft;
 use tidings::record::{Inviter, RecordDraft, Statement, TermDraft, key_id};
-use tidings::sim::Net;
 use tidings::{
     ClientConfig, Duration, Group, Item, Sources, Start, StationConfig, Subscribe, Token,
 };
+use tidings_sim::Net;
 
 use super::cluster::{BackboneCluster, PUBLISHER};
 use crate::common::pubsub::publish_on;

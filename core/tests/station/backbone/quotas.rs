@@ -1,7 +1,7 @@
 //! Publishers at their daily quotas.
 
-use tidings::sim::LogDriver;
 use tidings::{Outcome, Publish, StationConfig};
+use tidings_sim::LogDriver;
 
 use super::cluster::{BackboneCluster, PUBLISHER};
 use super::config;

@@ -3,8 +3,8 @@
 use tidings::code::PublishRefusal::NotAllowed;
 use tidings::internal::backbone::{finish_start, start_without_records};
 use tidings::record::{RecordDraft, Statement, key_id};
-use tidings::sim::Net;
 use tidings::{Admission, ClientConfig, Duration, Outcome, StationConfig};
+use tidings_sim::Net;
 
 use super::cluster::BackboneCluster;
 use crate::common::pubsub::{facts, publish};

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut, Index, IndexMut};
 
 use tidings::code::CloseReason;
-use tidings::sim::{Net, Tap};
 use tidings::{
     Batches, Client, ClientConfig, Duration, Item, NodeId, Notice, Now, Outcome, Publish, Sources,
     Station, StationConfig, StationLimits, Subscribe, SubscriptionId, WallMs,
 };
+use tidings_sim::{Net, Tap};
 
 use super::store::Store;
 use crate::common::{TOPIC, at, base_config, counter, id_of, items, lagging, realm, signer, words};

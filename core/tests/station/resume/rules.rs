@@ -1,9 +1,9 @@
 //! The edge cases of resuming.
 
 use tidings::pump::Machine;
-use tidings::sim::START;
 use tidings::wire::{self, Frame, Phase, Position, ResumeOutcome};
 use tidings::{Intake, Now, RunId, Station, StationConfig, StationLimits};
+use tidings_sim::START;
 
 use super::{Got, after, events, got, with_ring};
 use crate::common::{self, Fact, Far, TOPIC, at, realm, signer, station};
@@ -77,7 +77,7 @@ fn each_station_and_each_realm_has_a_run_of_its_own_and_a_realm_that_ended_anoth
     for key in [11, 12u8] {
         let config = StationConfig::new(signer(key.into())).allow_local(true);
         let config = config.probe_every(tidings::link::PROBE_EVERY_MAX);
-        let entropy = tidings::sim::entropy(key);
+        let entropy = tidings_sim::entropy(key);
         let config = config.build().expect("valid");
         let mut nodes = ScriptedNodes::at(Station::new(config, common::seed(), entropy, at(0)));
         let reader = nodes.connect(2);

@@ -4,9 +4,9 @@ use proptest::prelude::*;
 use tidings::call::{Message, Suite};
 use tidings::pass::PassDraft;
 use tidings::record::{Statement, TermDraft, key_id};
-use tidings::sim::Deployment;
 use tidings::wire::{self, Body, Draft, Frame, Phase, Position};
 use tidings::{AccessRules, Admission, Publish, RealmId, topic};
+use tidings_sim::Deployment;
 
 use super::{ALL, DISTRIBUTOR, PAGE, SITE, WRITER, draft, make_inviter, sign, site};
 use crate::common::{Far, kind};

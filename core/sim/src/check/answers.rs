@@ -1,0 +1,58 @@
+//! Checks that stations answer publications truthfully, also at their limits.
+
+use alloc::format;
+
+use tidings::code::{OutcomeCode, PublishRefusal};
+
+use super::Findings;
+use crate::oracle::StationAnswer;
+use crate::run::Run;
+
+impl Run {
+    pub(super) fn check_answers(&self, found: &mut Findings) {
+        for answer in &self.oracle.answers {
+            let (number, station) = (answer.number, self.oracle.runs[answer.run].station);
+            if answer.outcome == OutcomeCode::NoSubscriber && self.had_subscriber(answer) {
+                found.add("answers", || {
+                    format!("s{station} answered no_subscriber to #{number} despite a subscriber")
+                });
+            }
+            if let Some(reason) = answer.reason
+                && !self.may_refuse(station, number, reason)
+            {
+                found.add("answers", || {
+                    format!("s{station} refused #{number} as {reason}, but that limit is large")
+                });
+            }
+        }
+    }
+
+    /// Whether the station held a matching subscription when it admitted the publication.
+    fn had_subscriber(&self, answer: &StationAnswer) -> bool {
+        let topic = self.oracle.publications[answer.number as usize].topic;
+        let mut holds = self.oracle.holds.iter();
+        holds.any(|hold| {
+            let filter = self.oracle.upstreams[hold.upstream].filter;
+            hold.run == answer.run
+                && self.plan.topics.matches(filter, topic)
+                && self.oracle.admitted(hold).iter().any(|(number, at)| {
+                    // A resumed subscription also lists the admissions that preceded it.
+                    *number == answer.number && hold.from.is_some_and(|(from, _)| from < *at)
+                })
+        })
+    }
+
+    /// Whether the station's limits explain a refusal. The oracle checks all other reasons.
+    fn may_refuse(&self, station: usize, number: u32, reason: PublishRefusal) -> bool {
+        let limits = self.station_limits(station);
+        let anycast = self.oracle.publications[number as usize].one;
+        match reason {
+            PublishRefusal::DedupFull => limits.dedup_entries < 1024,
+            PublishRefusal::WindowFull => limits.publish_window < 256,
+            PublishRefusal::TooLarge => anycast || limits.publication_bytes < 512,
+            PublishRefusal::TopicsFull => limits.topics < usize::from(self.plan.topics.count()),
+            PublishRefusal::QueueFull => anycast,
+            _ => true,
+        }
+    }
+}
