@@ -1,10 +1,10 @@
 //! Test cases that the tokio and mio drivers (I/O layers) must both pass for their
 //! subscriptions and callbacks.
 //!
-//! The cases check that errors and diagnostic callbacks name the cause of a failure, and that such a
-//! callback may use the node (client). They also check that a subscription's handlers get what was
-//! queued when the node closed, and that a subscription can resume from a position that was saved
-//! before its first publication.
+//! The cases check that errors and diagnostic callbacks name the cause of a failure, and that such
+//! a callback may use the node (client). They also check that a subscription's handlers get what
+//! was queued when the node closed, and that a subscription can resume from a position that was
+//! saved before its first publication.
 //!
 //! Each driver's tests run the cases once, with `__callbacks!`. A case starts its own station
 //! (server), and chooses TLS or TCP itself.
