@@ -99,13 +99,13 @@ fn invitation(text: &str) -> bool {
 
 fn position(bytes: &[u8]) -> bool {
     let realm = RealmId::of_name("demo");
-    let Ok(read) = parse_checkpoint(bytes, realm, "demo/*") else {
+    let Ok(text) = tidings_text::decode(bytes) else {
         return false;
     };
-    let text = str::from_utf8(bytes)
-        .unwrap()
-        .trim_start_matches('\u{feff}');
-    let json: Value = serde_json::from_str(text).unwrap();
+    let Ok(read) = parse_checkpoint(&text, realm, "demo/*") else {
+        return false;
+    };
+    let json: Value = serde_json::from_str(&text).unwrap();
     let field = |name: &str| json[name].as_str().map(str::to_lowercase);
     assert_eq!(
         (field("realm"), field("positions")),
@@ -132,12 +132,15 @@ fn key(text: &str) -> bool {
 }
 
 fn epoch(bytes: &[u8]) -> bool {
-    let Ok(read) = parse_epoch(bytes) else {
+    let Ok(text) = tidings_text::decode(bytes) else {
         return false;
     };
-    let digits = bytes.iter().filter(|byte| byte.is_ascii_digit());
+    let Ok(read) = parse_epoch(&text) else {
+        return false;
+    };
+    let digits = text.bytes().filter(u8::is_ascii_digit);
     let number = digits.fold(0, |number, digit| 10 * number + u64::from(digit - b'0'));
-    assert!(read == number && read < 1 << 53 && bytes.ends_with(b"\n"));
+    assert!(read == number && read < 1 << 53 && text.ends_with('\n'));
     true
 }
 

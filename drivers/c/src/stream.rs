@@ -43,7 +43,8 @@ pub(crate) fn reading(
         return Ok(request.committing());
     }
     let unusable = |why: String| Failure::refused(format!("cannot use the position: {why}"));
-    let bytes = parse_checkpoint(position, realm, filter).map_err(unusable)?;
+    let text = tidings_text::decode(position).map_err(|why| unusable(why.to_string()))?;
+    let bytes = parse_checkpoint(&text, realm, filter).map_err(unusable)?;
     request
         .resume_from(&bytes)
         .map_err(|why| unusable(why.to_string()))

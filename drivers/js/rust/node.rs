@@ -222,7 +222,7 @@ impl Node {
     /// Takes the content of the store's entry `name`, and returns the next one.
     #[wasm_bindgen(js_name = reserveEpochs)]
     pub fn reserve_epochs(&self, name: &str, stored: &str) -> Result<String, Failure> {
-        let stored = steps::stored::parse_epoch(stored.as_bytes());
+        let stored = steps::stored::parse_epoch(stored);
         let stored = stored.map_err(|why| Failure::stored(name, why))?;
         let mut state = self.0.lock();
         state.storing = state.endpoint.wanted_epoch();

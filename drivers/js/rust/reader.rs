@@ -187,7 +187,7 @@ impl Reader {
         text: &str,
     ) -> Result<Vec<u8>, Failure> {
         let realm = node.0.context().realm_of(filter)?;
-        let position = stored::parse_checkpoint(text.as_bytes(), realm, filter);
+        let position = stored::parse_checkpoint(text, realm, filter);
         position.map_err(|why| Failure::stored(name, why))
     }
 }

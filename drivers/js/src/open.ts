@@ -10,6 +10,7 @@ import { renew } from "./renewal.js";
 import type { Store } from "./store.js";
 import { browserStore } from "./stores/browser.js";
 import { fileStore } from "./stores/files.js";
+import { decodeText } from "./text.js";
 import type { Abortable, Link, WebSocketConstructor } from "./types.js";
 
 /** A station's address, or the output of `tidings invite --json`, as text or parsed. */
@@ -134,7 +135,7 @@ async function withRetries<T>(request: () => Promise<T>, signal?: AbortSignal): 
 /** @internal */
 export function targetText(target: unknown): string {
   if (typeof target === "string") return target;
-  if (target instanceof Uint8Array) return new TextDecoder().decode(target);
+  if (target instanceof Uint8Array) return decodeText(target);
   // A promise, a `Response` or a `URL` would look like an empty invitation.
   const type = Object.prototype.toString.call(target).slice("[object ".length, -1);
   if (type === "Object") return JSON.stringify(target);

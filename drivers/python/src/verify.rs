@@ -75,7 +75,7 @@ pub(crate) fn verify(paths: Vec<PathBuf>, options: Arguments<'_>) -> Result<Repo
     let sources = accepted(&sources, config.is_some() || !trust.is_empty())?;
     let trust = trust.iter().map(|(realm, key)| {
         let key = parse::key_id(key).map_err(InvalidArgument::new_err)?;
-        Ok((arguments::realm(realm.trim_start_matches('\u{feff}'))?, key))
+        Ok((arguments::realm(tidings_text::without_mark(realm))?, key))
     });
     let trust = trust.collect::<PyResult<_>>()?;
     let wait = timeout.map(|value| arguments::duration("timeout", &value));

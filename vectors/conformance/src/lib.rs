@@ -150,17 +150,16 @@ fn json_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 fn read_json(path: &Path) -> Result<Value> {
-    let text = fs::read_to_string(path).map_err(|error| format!("cannot be read: {error}"))?;
-    parse_json(&text)
+    parse_json(&fs::read(path).map_err(|error| format!("cannot be read: {error}"))?)
 }
 
 fn decompress_json(file: &[u8]) -> Result<Value> {
-    let bytes = decompress_to_vec_zlib(file).map_err(|error| format!("is damaged: {error}"))?;
-    parse_json(str::from_utf8(&bytes).map_err(|error| format!("is not UTF-8: {error}"))?)
+    parse_json(&decompress_to_vec_zlib(file).map_err(|error| format!("is damaged: {error}"))?)
 }
 
-fn parse_json(text: &str) -> Result<Value> {
-    let json = serde_json::from_str(text.trim_start_matches('\u{feff}'));
+fn parse_json(bytes: &[u8]) -> Result<Value> {
+    let text = tidings_text::decode(bytes).map_err(|error| format!("is not text: {error}"))?;
+    let json = serde_json::from_str(&text);
     Ok(json.map_err(|error| format!("is not JSON: {error}"))?)
 }
 

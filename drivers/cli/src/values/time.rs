@@ -1,8 +1,9 @@
 //! Parses the times that flags such as `--since` and `--until` take, which are ages, RFC 3339
 //! dates or Unix times.
 
-use std::time::UNIX_EPOCH;
-
+use jiff::civil::Time;
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
 use tidings::{Start, WallMs};
 
 use super::parse;
@@ -64,21 +65,17 @@ fn parse_unix_time(text: &str) -> Option<u64> {
     Some(millis.find(|millis| (1e12..4e12).contains(millis))? as u64)
 }
 
-/// An RFC 3339 time or date in Unix milliseconds. `humantime` reads no offsets, so this applies
-/// them.
+/// An RFC 3339 time or date in Unix milliseconds. One without an offset is in UTC.
 fn parse_date(text: &str) -> Option<u64> {
-    let millis = |utc: &str| {
-        let time = humantime::parse_rfc3339_weak(utc).ok()?;
-        u64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()
-    };
-    let (date, time) = text.split_once(['T', ' ']).unwrap_or((text, "00:00:00"));
-    let (local, offset) = time.split_once(['+', '-']).unwrap_or((time, "00:00"));
-    let local = millis(&format!("{date}T{local}"))?;
-    let offset = millis(&format!("1970-01-01T{offset}:00"))?;
-    match time.contains('-') {
-        true => local.checked_add(offset),
-        false => Some(local.saturating_sub(offset)),
+    let pieces = Pieces::parse(text).ok()?;
+    // Eight digits are a number of seconds. A zone's name would need a database of zones.
+    if !text.contains('-') || pieces.time_zone_annotation().is_some() {
+        return None;
     }
+    let time = pieces.time().unwrap_or(Time::MIN);
+    let offset = pieces.to_numeric_offset().unwrap_or(Offset::UTC);
+    let instant = offset.to_timestamp(pieces.date().to_datetime(time)).ok()?;
+    instant.as_millisecond().try_into().ok()
 }
 
 #[cfg(test)]
@@ -100,6 +97,7 @@ mod tests {
             ("2026-11-30t11:00:00.000z", 60),
             ("2026-11-30 11:00:00", 60),
             ("2026-11-30T12:00:00+05:30", 330),
+            ("2026-11-30 12:00+0100", 60),
             ("2026-11-30T03:00:00-08:00", 60),
         ] {
             let time = WallMs::new(NOON - minutes_ago * 60_000);
@@ -114,7 +112,11 @@ mod tests {
             assert_eq!(parse_until(&text, NOON), Ok(WallMs::new(past)), "{text}");
             assert!(parse_future(&text, NOON).is_err(), "{text}");
         }
-        for (text, time) in [("90", NOON - 90_000), ("9999999999", 1)] {
+        for (text, time) in [
+            ("90", NOON - 90_000),
+            ("20260101", NOON - 20_260_101_000),
+            ("9999999999", 1),
+        ] {
             assert_eq!(parse_until(text, NOON), Ok(WallMs::new(time)), "{text}");
         }
     }
@@ -128,6 +130,7 @@ mod tests {
             "2026-02-30",
             "2026-11-30T12:00:01Z",
             "2026-11-30T01:00:00+1",
+            "2026-11-30T01:00:00[Europe/Berlin]",
         ] {
             assert!(parse_since(text, NOON).is_err(), "{text}");
         }

@@ -332,9 +332,10 @@ fn the_removed_file_keeps_comments_and_is_never_read_in_part() {
         node.to_uppercase()
     );
     for variant in [
-        windows(&text),
-        text.replace('\n', "\r"),
-        format!("{text}\n{text}"),
+        windows(&text).into_bytes(),
+        utf16(&text, u16::to_le_bytes),
+        text.replace('\n', "\r").into_bytes(),
+        format!("{text}\n{text}").into_bytes(),
     ] {
         realm.site.write("list", variant);
         edit(0, "remove").logged("already removed");
@@ -343,7 +344,7 @@ fn the_removed_file_keeps_comments_and_is_never_read_in_part() {
         assert!(realm.site.read("list").contains("# left in May"));
     }
     for (content, message) in [
-        (utf16(&text, u16::to_le_bytes), "UTF-8"),
+        (utf16(&text, u16::to_le_bytes)[2..].to_vec(), "UTF-8"),
         (text[..60].into(), "line 3"),
     ] {
         realm.site.write("list", content);

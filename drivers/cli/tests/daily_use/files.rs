@@ -19,7 +19,7 @@ fn upper_hex(text: &str) -> String {
 }
 
 #[test]
-fn every_file_accepts_a_mark_crlf_and_upper_case_and_names_utf16() {
+fn every_file_accepts_a_mark_crlf_upper_case_and_utf16() {
     let site = Site::new();
     let id = site.keygen("key");
     site.start("group keygen demo/acme group").exits(0);
@@ -42,25 +42,31 @@ fn every_file_accepts_a_mark_crlf_and_upper_case_and_names_utf16() {
         assert_eq!(sub.exits(0).out().trim(), text);
     };
     round_trip("clean");
-    for name in [
+    let names = [
         "key",
         "key.epoch",
         "group",
         "sources",
         "config",
         "positions",
-    ] {
-        let text = site.read(name);
-        site.write(name, utf16(&text, u16::to_le_bytes));
-        let line = if name.starts_with("key") {
-            &format!("{publish} refused")
-        } else {
-            sub
-        };
-        site.start(line).exits(2).logged("UTF-16").logged(name);
-        site.write(name, windows(&upper_hex(&text)));
+    ];
+    for name in names {
+        site.write(name, windows(&upper_hex(&site.read(name))));
     }
     round_trip("edited");
+    for name in names {
+        let text = site.read(name).replace('\u{feff}', "");
+        let marked = utf16(&text, u16::to_le_bytes);
+        site.write(name, &marked[2..]);
+        let (line, cause) = match name {
+            "key" => (&*format!("{publish} refused"), "UTF-16"),
+            "key.epoch" => (&*format!("{publish} refused"), "holds no epoch"),
+            _ => (sub, "UTF-16"),
+        };
+        site.start(line).exits(2).logged(cause).logged(name);
+        site.write(name, marked);
+    }
+    round_trip("wide");
 }
 
 #[test]

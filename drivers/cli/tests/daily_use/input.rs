@@ -64,21 +64,25 @@ fn marks_crlf_and_indentation_change_nothing_except_in_raw_input() {
 }
 
 #[test]
-fn utf16_is_named_and_nothing_is_published() {
+fn utf16_with_a_mark_is_published_as_text() {
     let site = Site::new();
+    let sub = site.sub("--count 6");
     for order in [u16::to_le_bytes, u16::to_be_bytes] {
-        let marked = utf16("12\n34\n", order);
-        for (flags, input) in [
-            ("", &marked[..]),
-            ("--json --on-invalid skip", &marked),
-            ("", &marked[2..]),
-        ] {
-            site.publish(flags, input)
-                .exits(2)
-                .logged("UTF-16")
-                .logged("published 0");
-        }
+        site.publish("", utf16("zoë\r\n😀", order)).exits(0);
+        site.write("input", utf16("{\r\n  \"a\": 1\r\n}\r\n", order));
+        site.start("pub demo/a input --json AT").exits(0);
     }
+    assert_eq!(sub.exits(0).out(), "zoë\n😀\n{\"a\":1}\n".repeat(2));
+}
+
+#[test]
+fn utf16_that_is_truncated_or_has_no_mark_is_named() {
+    let site = Site::new();
+    let marked = utf16("12\n34\n", u16::to_le_bytes);
+    let truncated = site.publish("", &marked[..marked.len() - 1]).exits(2);
+    truncated.logged("UTF-16").logged("published 1");
+    let unmarked = site.publish("--json", &marked[2..]).exits(2);
+    unmarked.logged("UTF-16 without").logged("published 0");
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod lists;
 mod names;
 mod operator;
 mod passes;
+mod powershell;
 mod presence;
 mod rekeys;
 mod sealing;

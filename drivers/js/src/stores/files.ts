@@ -1,6 +1,7 @@
 /** The default store under Node. Each name is a path, and each file has the command's format. */
 
 import type { Store } from "../store.js";
+import { decodeText } from "../text.js";
 
 /** The flag of `open` on macOS and the BSDs that takes the lock of `flock`. */
 const O_EXLOCK = 0x20;
@@ -29,7 +30,7 @@ export function fileStore(process: NodeJS.Process): Store {
   }
 
   return {
-    get: (name) => unless("ENOENT", fs.readFile(path.resolve(start, name), "utf8")),
+    get: (name) => unless("ENOENT", fs.readFile(path.resolve(start, name)).then(decodeText)),
     async set(name, text) {
       const file = await locate(name);
       const draft = `${file}.new`;

@@ -70,7 +70,7 @@ pub struct Config(schema::File);
 
 impl Config {
     /// Reads a file of at most 16 MiB. A name that ends in `.toml` selects TOML, and any other name
-    /// selects YAML. The encoding is UTF-8, with or without a byte order mark.
+    /// selects YAML. The encoding is UTF-8, or UTF-16 with a byte order mark.
     ///
     /// # Errors
     /// The file cannot be read, has another encoding, or does not parse. The message names it.

@@ -25,12 +25,13 @@ mod verdict;
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::io::{BufRead, Read};
+use std::io::{BufRead, BufReader, Read};
 
 use tidings::record::Record;
 use tidings::tally::Proof;
 use tidings::wire::Publication;
 use tidings::{KeyId, NodeId, RealmId, WallMs};
+use tidings_text::{Reader, line_without_mark};
 
 use self::digest::Digest;
 pub use self::error::VerifyError;
@@ -209,8 +210,8 @@ impl Verifier {
         self
     }
 
-    /// Reads `input` to its end. Empty lines, CRLF and byte order marks are accepted. To check
-    /// several exports together, [chain](Read::chain) them in any order.
+    /// Reads `input` to its end. Empty lines, CRLF, byte order marks and UTF-16 with such a mark
+    /// are accepted. To check several exports together, [chain](Read::chain) them in any order.
     ///
     /// # Errors
     /// Returns the first invalid line. If all lines are valid, it returns the first fact that the
@@ -218,10 +219,10 @@ impl Verifier {
     /// error, unless tallies prove that there were none. An invalid filter fails at line 0, and so
     /// does a verifier that does not know whom to accept.
     pub fn verify(self, input: impl BufRead) -> Result<Report, VerifyError> {
-        self.verify_with(input, &mut Offline)
+        self.verify_with(BufReader::new(Reader::new(input)), &mut Offline)
     }
 
-    /// Like [`verify`](Self::verify), with further keys and terms from `lookups`.
+    /// Like [`verify`](Self::verify), for UTF-8, with further keys and terms from `lookups`.
     #[doc(hidden)]
     pub fn verify_with<L: Lookups>(
         mut self,
@@ -301,7 +302,7 @@ impl Verifier {
     ) -> Result<(), L::Error> {
         let invalid = |why: String| VerifyError::at(number, why);
         // Joined files can have a byte order mark on any line.
-        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+        let text = line_without_mark(text);
         if text.trim_ascii().is_empty() {
             return Ok(());
         }

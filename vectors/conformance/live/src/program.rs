@@ -129,7 +129,7 @@ impl Drop for Program {
 
 /// The lines that are not blank, without a byte order mark or line ending.
 fn read_lines(stream: impl Read) -> impl Iterator<Item = String> {
-    let mut reader = BufReader::new(stream);
+    let mut reader = BufReader::new(tidings_text::Reader::new(stream));
     let lines = std::iter::from_fn(move || {
         let mut line = Vec::new();
         let length = reader
@@ -138,7 +138,7 @@ fn read_lines(stream: impl Read) -> impl Iterator<Item = String> {
             .read_until(b'\n', &mut line)
             .ok()?;
         let text = String::from_utf8_lossy(&line);
-        (length > 0).then(|| text.trim_start_matches('\u{feff}').trim().to_owned())
+        (length > 0).then(|| text.trim().to_owned())
     });
     lines.filter(|line| !line.is_empty())
 }

@@ -5,7 +5,7 @@
 //! anything, because a wrong guess would admit members that nobody has asked for. Further columns
 //! can hold any text, so the rows are read as CSV.
 
-use csv_core::{ReadFieldResult, ReaderBuilder};
+use csv::{ReaderBuilder, StringRecord};
 
 use crate::values::parse;
 
@@ -148,36 +148,27 @@ fn find_count(rows: &[Row], name: usize, id: Option<usize>) -> Option<usize> {
 
 /// Splits CSV whose lines end with `\n`.
 fn read_rows(text: &str, separator: u8, first: usize) -> Result<Vec<Row>, Mistake> {
-    let mut reader = ReaderBuilder::new().delimiter(separator).build();
-    let (mut rest, mut buffer) = (text.as_bytes(), vec![0; text.len() + 1]);
-    let (mut rows, mut number) = (Vec::new(), first);
+    let mut reader = ReaderBuilder::new()
+        .delimiter(separator)
+        .has_headers(false)
+        .flexible(true)
+        .from_reader(text.as_bytes());
+    let (mut rows, mut record) = (Vec::new(), StringRecord::new());
     loop {
-        while let [b'\n', later @ ..] = rest {
-            (rest, number) = (later, number + 1);
+        let start = reader.position().clone();
+        // A row begins below the empty lines that the reader skips.
+        let rest = &text[start.byte() as usize..];
+        let empty_lines = rest.len() - rest.trim_start_matches('\n').len();
+        let number = first + start.line() as usize - 1 + empty_lines;
+        let has_row = reader.read_record(&mut record);
+        if !has_row.map_err(|error| (number, error.to_string()))? {
+            return Ok(rows);
         }
-        let (start, mut fields, mut length) = (rest, Vec::new(), 0);
-        loop {
-            // With empty input, the reader ends the last field.
-            let (result, read, written) = reader.read_field(rest, &mut buffer[length..]);
-            (rest, length) = (&rest[read..], length + written);
-            match result {
-                ReadFieldResult::InputEmpty => {}
-                ReadFieldResult::Field { record_end } => {
-                    fields.push(String::from_utf8_lossy(&buffer[..length]).into_owned());
-                    length = 0;
-                    if record_end {
-                        break;
-                    }
-                }
-                ReadFieldResult::OutputFull | ReadFieldResult::End => return Ok(rows),
-            }
-        }
-        let row = &start[..start.len() - rest.len()];
-        let count = |wanted: u8| memchr::memchr_iter(wanted, row).count();
-        if fields.iter().any(|field| field.contains('\n')) && count(b'"') % 2 == 1 {
+        // The reader accepts an open quote, whose field would swallow the rows below it.
+        let row = &rest[..(reader.position().byte() - start.byte()) as usize];
+        if record.as_slice().contains('\n') && row.matches('"').count() % 2 == 1 {
             return Err((number, "a quote is not closed. remove it".into()));
         }
-        rows.push((number, fields));
-        number += count(b'\n');
+        rows.push((number, record.iter().map(str::to_owned).collect()));
     }
 }

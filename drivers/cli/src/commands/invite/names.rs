@@ -16,6 +16,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use tidings::NodeId;
+use tidings_text::decode_lossy;
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
@@ -36,7 +37,7 @@ const MAX_LINE_BYTES: usize = 64 << 10;
 /// The most lines above a header.
 const MAX_TITLE_LINES: usize = 20;
 const HEADER_STEP: &str = ". in a table, call the column of names Name, and that of ids ID";
-/// What [`decode`] leaves of a file in another encoding.
+/// What [`decode_lossy`] leaves of a file in another encoding.
 const UNDECODED: [char; 2] = ['\0', char::REPLACEMENT_CHARACTER];
 /// Whether two names that differ only in case would usually share a folder on this system.
 const IGNORES_CASE: bool = cfg!(any(target_os = "macos", windows));
@@ -82,7 +83,8 @@ pub(super) fn read(file: &Path) -> Result<Vec<Line>, Failure> {
     let unusable = |why: &str| Failure::usage(format!("cannot use {}: {why}", file.display()));
     let bytes = File::open(file).and_then(read_within_limits);
     let bytes = bytes.map_err(|error| unusable(&textfile::describe(&error)))?;
-    let text = decode(&bytes);
+    // A spreadsheet in a legacy encoding is usable if its names and ids are ASCII.
+    let (text, _) = decode_lossy(&bytes);
     let mut lines = (text.split(['\n', '\r'])).filter(|line| line.contains(char::is_alphanumeric));
     if lines.nth(MAX_LINES).is_some() {
         return Err(unusable(&too_many_lines()));
@@ -169,19 +171,6 @@ pub(super) fn bad_line(file: &Path, number: usize, why: impl Display) -> Failure
     ))
 }
 
-/// Decodes UTF-8 or UTF-16. Anything else leaves characters for which its line is refused.
-fn decode(bytes: &[u8]) -> String {
-    // Without a byte order mark, the zero byte of an ASCII character shows the order.
-    let unit = match (bytes, bytes.iter().position(|byte| *byte == 0)) {
-        ([0xff, 0xfe, ..], _) => u16::from_le_bytes,
-        ([0xfe, 0xff, ..], _) | (_, Some(0)) => u16::from_be_bytes,
-        (_, Some(1)) => u16::from_le_bytes,
-        _ => return String::from_utf8_lossy(bytes).into_owned(),
-    };
-    let units = bytes.chunks(2).map(|pair| pair.try_into().map_or(0, unit));
-    String::from_utf16_lossy(&Vec::from_iter(units))
-}
-
 /// Fails with the number of the first bad line. No reason quotes its line, because the wrong file
 /// may hold a secret.
 fn parse_table(text: &str) -> Result<Table, Mistake> {
@@ -192,7 +181,7 @@ fn parse_table(text: &str) -> Result<Table, Mistake> {
     let (header, separator) = found.unwrap_or_default();
     let mut rows = Vec::new();
     if let (Some(separator), Some(rest)) = (separator, text.splitn(header, '\n').last()) {
-        rows = columns::select(rest.trim_start_matches('\u{feff}'), separator, header)?;
+        rows = columns::select(rest, separator, header)?;
     }
     let plain = text.split('\n').zip(1..);
     let plain = plain.take_while(|(_, number)| separator.is_none() || *number < header);
@@ -248,8 +237,6 @@ fn parse_table(text: &str) -> Result<Table, Mistake> {
 
 /// The cells of a line that are not empty, without their quotes.
 fn cells(line: &str) -> Vec<&str> {
-    // Concatenated files can have a byte order mark on any line.
-    let line = line.trim_start_matches('\u{feff}');
     let cells = line.split(|c: char| c.is_whitespace() || ",;|".contains(c));
     let unquoted = cells.map(|cell| cell.trim_matches(['"', '\'', '“', '”']));
     unquoted.filter(|cell| !cell.is_empty()).collect()
@@ -266,7 +253,7 @@ fn find_header(text: &str) -> Result<Option<(usize, Option<char>)>, Mistake> {
     let lines = lines.filter(|(_, cells, _)| cells.first().is_some_and(is_content));
     let mut members = Vec::new();
     for (line, cells, number) in lines.take(MAX_TITLE_LINES + 1) {
-        let separator = columns::separator_of_header(line.trim_start_matches('\u{feff}'));
+        let separator = columns::separator_of_header(line);
         if separator.is_none() && !columns::is_plain_header(&cells) {
             members.extend(parse_cells(&cells).map(|(_, id)| id));
         } else if members.iter().any(Option::is_some) || separator.is_none() && members.len() > 1 {
@@ -282,7 +269,10 @@ fn find_header(text: &str) -> Result<Option<(usize, Option<char>)>, Mistake> {
 fn parse_cells(cells: &[&str]) -> Result<(String, Option<NodeId>), String> {
     const FORM: &str = "write NAME or NAME ID, without spaces in the name";
     if cells.iter().any(|cell| cell.contains(UNDECODED)) {
-        return Err("it is neither UTF-8 nor UTF-16. save the list as CSV in UTF-8".into());
+        return Err(
+            "it is neither UTF-8 nor UTF-16 with a byte order mark. save the list as CSV in UTF-8"
+                .into(),
+        );
     }
     match cells {
         [first, ..] if parse::node(first).is_ok() => Err(format!("it begins with an id. {FORM}")),
@@ -334,13 +324,14 @@ mod tests {
             "# devices\rann\t\rann\r zoë\tnode:%\rzoe\u{308}\t%\r",
         ] {
             let text = with_id(text);
-            let wide = |order: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(order).collect();
+            let marked = format!("\u{feff}{text}");
+            let wide = |order: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(order).collect();
             for bytes in [
                 text.clone().into_bytes(),
                 wide(u16::to_le_bytes),
                 wide(u16::to_be_bytes),
             ] {
-                let members = parse_table(&decode(&bytes)).unwrap().members;
+                let members = parse_table(&decode_lossy(&bytes).0).unwrap().members;
                 let members = Vec::from_iter(members.iter().map(|it| (&*it.name, it.id)));
                 assert_eq!(
                     members,
@@ -416,7 +407,7 @@ mod tests {
             let (line, reason) = parse_table(&with_id(text)).unwrap_err();
             assert!(line == 3 && reason.contains(why), "{text}: {line} {reason}");
         }
-        let (line, reason) = parse_table(&decode(b"ann\nzo\xeb\n")).unwrap_err();
+        let (line, reason) = parse_table(&decode_lossy(b"ann\nzo\xeb\n").0).unwrap_err();
         assert!(line == 2 && reason.contains("UTF-8"), "{reason}");
     }
 }

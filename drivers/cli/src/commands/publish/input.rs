@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use tidings::Now;
 use tidings_common::node::Driver;
+use tidings_text::{Reader, without_mark};
 use tidings_tokio::Node;
 use tokio::sync::mpsc;
 
@@ -26,6 +27,7 @@ use super::stored::StoredLines;
 use crate::files::textfile;
 use crate::terminal::blocking::Blocking;
 use crate::terminal::exit::Failure;
+use crate::terminal::stderr::log;
 
 const READ_BYTES: usize = 64 << 10;
 /// How long to spend counting the rest of a file after an early end.
@@ -125,10 +127,8 @@ impl Source {
             let result = match message {
                 _ if clears => send_whole(Content::Clearing),
                 _ if raw => read_whole(self.reader).and_then(send_whole),
-                Some(text) if !json => send_whole(Content::Text(
-                    text.trim_start_matches('\u{feff}').to_owned(),
-                )),
-                _ => read_lines(self.reader, format, send),
+                Some(text) if !json => send_whole(Content::Text(without_mark(&text).to_owned())),
+                _ => read_lines(Reader::new(self.reader), format, send),
             };
             if let Err(error) = result {
                 let message = format!("cannot read {}: {}", self.name, textfile::describe(&error));
@@ -190,19 +190,16 @@ fn read_lines(
     send: impl Fn(Vec<Record>) -> io::Result<()>,
 ) -> io::Result<()> {
     let mut splitter = LineSplitter::default();
-    // The input so far, until its first line is complete and has shown the encoding.
-    let (mut buffer, mut start) = (vec![0; READ_BYTES], Some(Vec::new()));
+    let (mut buffer, mut has_warned) = (vec![0; READ_BYTES], false);
     loop {
         let length = reader.read(&mut buffer)?;
         let chunk = &buffer[..length];
-        if let Some(start) = &mut start {
-            start.extend_from_slice(chunk);
-        }
-        let ends_line = |start: &mut Vec<u8>| {
-            chunk.is_empty() || chunk.contains(&b'\n') || start.len() > MAX_BYTES
-        };
-        if let Some(start) = start.take_if(ends_line) {
-            textfile::check_encoding(&start)?;
+        // A zero byte is valid UTF-8, so it is no reason to refuse its line.
+        if !has_warned && chunk.contains(&0) {
+            has_warned = true;
+            log(
+                "warning: the input has a zero byte, so it may be UTF-16 without a byte order mark, or UTF-32. if so, save it as UTF-8",
+            );
         }
         let lines = splitter.feed(chunk);
         match &mut format {

@@ -1,7 +1,7 @@
 //! Splits the input of `tidings pub` into lines, and numbers them so that an error can name its
 //! line.
 
-use crate::files::textfile::without_bom;
+use tidings_text::line_without_mark;
 
 /// The longest line, JSON value or raw input, in bytes. No frame can be this long.
 pub(super) const MAX_BYTES: usize = 16 << 20;
@@ -39,14 +39,14 @@ impl LineSplitter {
             }
             self.discarding &= !complete;
         }
-        if chunk.is_empty() && !without_bom(&self.partial).is_empty() {
+        if chunk.is_empty() && !line_without_mark(&self.partial).is_empty() {
             lines.push(self.end_line());
         }
         lines
     }
 
     fn end_line(&mut self) -> Line {
-        let line = without_bom(&self.partial);
+        let line = line_without_mark(&self.partial);
         let line = line.strip_suffix(b"\n").unwrap_or(line);
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         let bytes = (!self.discarding).then(|| line.to_vec());

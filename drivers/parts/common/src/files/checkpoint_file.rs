@@ -157,17 +157,22 @@ fn text_parts(realm: RealmId, filter: &str, checkpoint: &[u8]) -> impl Iterator<
 
 fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, CheckpointFileError> {
     let invalid = |why: String| cannot_resume(path, &why, None);
-    let mut bytes = Bulk::default();
-    match File::open(path).and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes)) {
-        Ok(length) if length as u64 > MAX_BYTES => return Err(invalid(malformed())),
-        Ok(_) => {}
+    let unreadable = |error: std::io::Error| {
+        let why = crate::open_files::describe(&error, "check the path and its permissions");
+        cannot_resume(path, &why, Some(error.kind()))
+    };
+    let file = match File::open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(error) => {
-            let why = crate::open_files::describe(&error, "check the path and its permissions");
-            return Err(cannot_resume(path, &why, Some(error.kind())));
-        }
+        opened => opened.map_err(unreadable)?,
+    };
+    let mut bytes = Bulk::default();
+    let length = file.take(MAX_BYTES + 1).read_to_end(&mut bytes);
+    if length.map_err(unreadable)? as u64 > MAX_BYTES {
+        return Err(invalid(malformed()));
     }
-    parse_checkpoint(&bytes, realm, filter)
+    let text = tidings_text::decode(&bytes);
+    let text = text.map_err(|why| invalid(format!("{why}. otherwise {START_OVER}")))?;
+    parse_checkpoint(&text, realm, filter)
         .map(Some)
         .map_err(invalid)
 }
@@ -176,16 +181,8 @@ fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, Ch
 ///
 /// # Errors
 /// It is malformed, or belongs to another realm or filter. The message names the next step.
-pub fn parse_checkpoint(bytes: &[u8], realm: RealmId, filter: &str) -> Result<Vec<u8>, String> {
-    let text = str::from_utf8(bytes)
-        .ok()
-        .filter(|text| !text.contains('\0'));
-    let text = text.ok_or_else(|| {
-        format!(
-            "it is not UTF-8 text. convert it if it was saved as UTF-16. otherwise {START_OVER}"
-        )
-    })?;
-    let saved: Content<'_> = match serde_json::from_str(text.trim_start_matches('\u{feff}')) {
+pub fn parse_checkpoint(text: &str, realm: RealmId, filter: &str) -> Result<Vec<u8>, String> {
+    let saved: Content<'_> = match serde_json::from_str(text) {
         Ok(saved) => saved,
         Err(error) if error.is_data() => return Err(malformed()),
         Err(error) => return Err(format!("it is not JSON ({error}). {START_OVER}")),
@@ -348,7 +345,7 @@ mod tests {
                 "{text:?}: {message}"
             );
         }
-        std::fs::write(&file, [0xff, 0xfe]).unwrap();
+        std::fs::write(&file, b"{\0}\0").unwrap();
         assert!(refusal(&file, "demo/**").contains("UTF-16"));
         std::fs::write(&file, format!("{start}\"01\"}}")).unwrap();
         let opened = CheckpointFile::open(&file, realm(), "demo/**").unwrap();

@@ -42,15 +42,13 @@ pub enum EpochFileError {
     Missing,
     /// The file cannot be replaced, or too many files are open.
     Replace(StateFileError),
-    /// The file was saved as UTF-16.
-    Utf16,
 }
 
 impl EpochFileError {
     /// The kind of the I/O error that has caused this one, if there is such a cause.
     pub fn io_kind(&self) -> Option<io::ErrorKind> {
         match self {
-            Self::Corrupt | Self::Utf16 => None,
+            Self::Corrupt => None,
             Self::Exists => Some(io::ErrorKind::AlreadyExists),
             Self::Io(kind) => Some(*kind),
             Self::Missing => Some(io::ErrorKind::NotFound),
@@ -75,7 +73,6 @@ impl fmt::Display for EpochFileError {
             ),
             Self::Missing => write!(f, "the epoch file is missing: {next}"),
             Self::Replace(error) => write!(f, "the epoch file cannot be written: {error}"),
-            Self::Utf16 => f.write_str("the epoch file is encoded as UTF-16: save it as UTF-8"),
         }
     }
 }
@@ -157,7 +154,7 @@ impl EpochFile {
             .map_err(|error| EpochFileError::Io(error.kind()))
     }
 
-    /// Reads the file. A byte order mark and CRLF are accepted.
+    /// Reads the file. A byte order mark, UTF-16 with such a mark, and CRLF are accepted.
     ///
     /// # Errors
     /// The file is missing, unreadable or invalid.
@@ -313,25 +310,20 @@ pub fn next_block(stored: u64, needed: u64, wall: WallMs) -> u64 {
 }
 
 fn read(path: &Path) -> Result<u64, EpochFileError> {
+    let file = File::open(path).map_err(StateFileError::from)?;
     let mut bytes = Vec::new();
-    File::open(path)
-        .and_then(|file| file.take(MAX_BYTES).read_to_end(&mut bytes))
-        .map_err(StateFileError::from)?;
-    parse_epoch(&bytes)
+    let read = file.take(MAX_BYTES).read_to_end(&mut bytes);
+    read.map_err(StateFileError::from)?;
+    parse_epoch(&tidings_text::decode(&bytes).or(Err(EpochFileError::Corrupt))?)
 }
 
 /// Reads the content of an epoch file.
 ///
 /// # Errors
 /// It holds no epoch.
-pub fn parse_epoch(bytes: &[u8]) -> Result<u64, EpochFileError> {
-    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = bytes[..] {
-        return Err(EpochFileError::Utf16);
-    }
+pub fn parse_epoch(text: &str) -> Result<u64, EpochFileError> {
     // A truncated number would be a smaller one, so the line ending is required.
-    String::from_utf8_lossy(bytes)
-        .trim_start_matches('\u{feff}')
-        .strip_suffix('\n')
+    text.strip_suffix('\n')
         .and_then(|line| line.trim().parse().ok())
         .filter(|epoch| *epoch < LIMIT)
         .ok_or(EpochFileError::Corrupt)

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use tidings::{ConfigError, NodeId};
+use tidings_text::{Reader, line_without_mark};
 
 use crate::{StateFile, StateFileError};
 
@@ -92,7 +93,10 @@ impl RemovedFile {
     fn content(&self) -> Result<Vec<u8>, DistributorError> {
         let mut bytes = Vec::new();
         File::open(&self.path)
-            .and_then(|file| file.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes))
+            .and_then(|file| {
+                let mut text = Reader::new(file).take(MAX_BYTES as u64 + 1);
+                text.read_to_end(&mut bytes)
+            })
             .map_err(|error| match crate::open_files::is_at_limit(&error) {
                 true => DistributorError::Write(error.into()),
                 false => DistributorError::Read(error.kind()),
@@ -119,8 +123,8 @@ fn lines(content: &[u8]) -> impl Iterator<Item = (&[u8], &str)> {
     let ends_line = |a: &u8, b: &u8| *a == b'\n' || (*a == b'\r' && *b != b'\n');
     content.chunk_by(move |a, b| !ends_line(a, b)).map(|line| {
         let entry = line.split(|byte| *byte == b'#').next().unwrap_or_default();
-        let entry = str::from_utf8(entry).unwrap_or("\u{fffd}");
-        (line, entry.trim_start_matches('\u{feff}').trim())
+        let entry = str::from_utf8(line_without_mark(entry));
+        (line, entry.unwrap_or("\u{fffd}").trim())
     })
 }
 
@@ -182,6 +186,9 @@ impl fmt::Display for DistributorError {
                 f,
                 "its first line is not {HEADER}; check that it is the right file, saved as UTF-8"
             ),
+            Self::Read(ErrorKind::InvalidData) => {
+                f.write_str("it begins as UTF-16, but does not end so; save it as UTF-8")
+            }
             Self::Read(kind) => write!(f, "{kind}; check the path and its permissions"),
             #[cfg(feature = "files")]
             Self::Store(error) => error.fmt(f),

@@ -171,11 +171,11 @@ impl Subkeys {
 
     /// Whether a file begins like one of these. [`load`](Self::load) checks the rest.
     pub(crate) fn is_in(file: &Path) -> bool {
-        let mut start = Zeroizing::new(Vec::with_capacity(512));
+        let mut start = Zeroizing::new(Vec::with_capacity(1024));
         // Opening a FIFO would block until it has a writer.
         file.is_file()
-            && File::open(file).is_ok_and(|file| file.take(256).read_to_end(&mut start).is_ok())
-            && start.windows(HEAD.len()).any(|it| it == HEAD.as_bytes())
+            && File::open(file).is_ok_and(|file| file.take(512).read_to_end(&mut start).is_ok())
+            && Zeroizing::new(tidings_text::decode_lossy(&start).0.into_owned()).contains(HEAD)
     }
 
     pub(crate) fn load(file: &Path) -> Result<Self, FileError> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use tidings::{KeyId, NodeId, topic};
+use tidings_text::{DurationError, parse_duration};
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
@@ -22,16 +23,10 @@ pub fn long_duration(text: &str) -> Result<Duration, String> {
     if !text.contains(char::is_alphabetic) {
         text.push('s');
     }
-    // `humantime` panics on a sum of exactly 2^64 seconds, which takes more digits than this.
-    if text
-        .trim_start_matches('0')
-        .matches(char::is_numeric)
-        .count()
-        > 16
-    {
-        return Err("too many digits; use a larger unit".to_owned());
-    }
-    humantime::parse_duration(&text).map_err(|_| "write it as 500ms, 30s, 10m or 1h".to_owned())
+    parse_duration(&text).map_err(|error| match error {
+        DurationError::NumberOverflow => "too many digits; use a larger unit".to_owned(),
+        _ => "write it as 500ms, 30s, 10m or 1h".to_owned(),
+    })
 }
 
 /// Formats a duration with a single unit, which every release can read.

@@ -22,7 +22,7 @@ pub fn parse(name: &str) -> Result<RealmId, String> {
 /// Splits `REALM=VALUE`, and checks the name. Spaces around it are dropped, because they would
 /// select another realm. So is the byte order mark of a file that the text was read from.
 pub fn split_setting(text: &str) -> Result<(Option<&str>, &str), String> {
-    match text.trim_start_matches('\u{feff}').rsplit_once('=') {
+    match tidings_text::without_mark(text).rsplit_once('=') {
         Some((name, value)) => parse(name.trim()).map(|_| (Some(name.trim()), value)),
         None => Ok((None, text)),
     }

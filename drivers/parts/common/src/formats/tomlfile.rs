@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use strsim::osa_distance;
 use toml::de::{DeTable, DeValue};
+use toml_writer::{ToTomlValue, TomlStringBuilder};
 
 use super::{FileError, parse, textfile};
 use crate::secrets;
@@ -79,17 +80,7 @@ pub fn config_error(file: &Path, faults: &[Fault]) -> FileError {
 
 /// Quotes a TOML string.
 pub fn quoted(text: &str) -> String {
-    let mut quoted = String::with_capacity(text.len() + 2);
-    quoted.push('"');
-    for c in text.chars() {
-        match c {
-            '"' | '\\' => quoted.extend(['\\', c]),
-            c if c.is_control() => quoted += &format!("\\u{:04X}", u32::from(c)),
-            c => quoted.push(c),
-        }
-    }
-    quoted.push('"');
-    quoted
+    TomlStringBuilder::new(text).as_basic().to_toml_value()
 }
 
 /// Parses `text` and passes its top-level table to `read`. Returns all errors, sorted by line.

@@ -246,20 +246,16 @@ fn a_file_reads_alike_however_it_was_saved_or_the_error_names_the_cause() {
             Config::from_file(&path)
         };
         let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
-        for text in [text, &marked] {
-            let wiring = read(text.as_bytes()).unwrap().apply(&Hub::<u64>::new());
-            assert_eq!(
-                wiring.unwrap().global["jobs"]
-                    .topic()
-                    .options()
-                    .balanced_capacity,
-                7
-            );
-            for order in [u16::to_le_bytes, u16::to_be_bytes] {
-                let bytes: Vec<_> = text.encode_utf16().flat_map(order).collect();
-                let error = read(&bytes).unwrap_err().to_string();
-                assert!(error.contains("UTF-16") && error.contains(name), "{error}");
+        let utf16 = |text: &str, order: fn(u16) -> [u8; 2]| -> Vec<u8> {
+            text.encode_utf16().flat_map(order).collect()
+        };
+        for order in [u16::to_le_bytes, u16::to_be_bytes] {
+            for bytes in [text.as_bytes(), marked.as_bytes(), &utf16(&marked, order)] {
+                let wiring = read(bytes).unwrap().apply(&Hub::<u64>::new()).unwrap();
+                assert_eq!(wiring.global["jobs"].topic().options().balanced_capacity, 7);
             }
+            let error = read(&utf16(text, order)).unwrap_err().to_string();
+            assert!(error.contains("UTF-16") && error.contains(name), "{error}");
         }
         let latin: Vec<_> = text.chars().map(|char| char as u8).collect();
         assert!(

@@ -44,7 +44,7 @@ impl Line {
             ));
         }
         if text.contains(&0) || str::from_utf8(text).is_err() {
-            return Err("it is not UTF-8 text. convert the file if it was saved as UTF-16 or in another encoding".into());
+            return Err("it is not UTF-8 text. convert the file if it was saved in another encoding, such as UTF-16 without a byte order mark".into());
         }
         serde_json::from_slice(text).map_err(|error| {
             let message = error.to_string();

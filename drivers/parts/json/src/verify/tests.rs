@@ -250,6 +250,14 @@ fn other_spellings_of_the_same_json_pass() {
 }
 
 #[test]
+fn an_export_in_utf16_passes() {
+    let text = format!("\u{feff}{}", lines(&[1, 2]));
+    let saved = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+    let report = Verifier::new().any_publisher().verify(&saved[..]);
+    assert_eq!(report.unwrap().facts, 2);
+}
+
+#[test]
 fn only_listed_publishers_pass() {
     let text = line(1) + &line_with(2, 1, "paid", |_| {});
     let from = |seeds: &[u8]| {
@@ -265,7 +273,7 @@ fn only_listed_publishers_pass() {
 }
 
 #[test]
-fn a_file_without_facts_or_in_utf16_fails() {
+fn a_file_without_facts_or_in_utf16_without_a_mark_fails() {
     fails("", "it holds no facts");
     fails(r#"{"notice":"gap"}"#, "it holds no facts");
     let utf16: String = line(1).chars().flat_map(|c| [c, '\0']).collect();

@@ -73,14 +73,14 @@ fn a_failed_write_reserves_nothing() {
 }
 
 #[test]
-fn files_saved_on_windows_open_or_name_their_encoding() {
+fn files_saved_on_windows_open() {
     let file = tempfile::NamedTempFile::new().unwrap();
     for text in ["12\r\n", "\u{feff}12\n", "\u{feff}12 \r\n\r\n"] {
         std::fs::write(&file, text).unwrap();
         assert_eq!(read(file.path()), Ok(12), "{text:?}");
     }
-    std::fs::write(&file, b"\xff\xfe0\0\n\0").unwrap();
-    assert_eq!(read(file.path()), Err(EpochFileError::Utf16));
+    std::fs::write(&file, b"\xff\xfe7\0\r\0\n\0").unwrap();
+    assert_eq!(read(file.path()), Ok(7));
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use tidings_json::VerifyError;
+use tidings_text::Reader;
 
 use super::AuditError;
 use crate::formats::parse::counted;
@@ -14,7 +15,7 @@ use crate::formats::parse::counted;
 pub struct Files<'a, R> {
     paths: &'a [PathBuf],
     open: fn(&Path) -> io::Result<R>,
-    current: Option<R>,
+    current: Option<Reader<R>>,
     /// The number of lines before each file that has been reached.
     starts: Vec<u64>,
     lines: u64,
@@ -39,7 +40,7 @@ impl<'a, R: Read> Files<'a, R> {
     pub fn open_next(&mut self) -> io::Result<()> {
         if let Some(path) = self.paths.get(self.starts.len()) {
             self.starts.push(self.lines);
-            self.current = Some((self.open)(path)?);
+            self.current = Some(Reader::new((self.open)(path)?));
         }
         Ok(())
     }
