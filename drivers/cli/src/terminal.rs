@@ -4,6 +4,7 @@ pub(crate) mod blocking;
 pub(crate) mod exit;
 pub(crate) mod format;
 pub(crate) mod logging;
+pub(crate) mod progress;
 pub(crate) mod proofs;
 pub(crate) mod secret_output;
 pub(crate) mod signals;

@@ -21,7 +21,7 @@ use tidings_common::json::internal::{Fault, Remark};
 use tidings_common::node::audit::{Audit, AuditError, Files, Names, Options, Passed};
 use tidings_tokio::{Node, NodeError};
 
-use self::input::{Input, Progress};
+use self::input::Input;
 use self::report::Style;
 use super::subscribe::args::{Source, parse_source, sources};
 use crate::settings::complete::CompleteArgs;
@@ -29,6 +29,7 @@ use crate::settings::node_args::NodeArgs;
 use crate::startup::{node, runtime, sealing};
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format::count;
+use crate::terminal::progress::Throttle;
 use crate::terminal::stderr::{LONG_WAIT, flush, log};
 use crate::values::{parse, realm};
 
@@ -79,7 +80,7 @@ pub(crate) struct VerifyArgs {
 }
 
 fn parse_publisher(text: &str) -> Result<NodeId, &'static str> {
-    match parse_source(text.trim_start_matches('\u{feff}')) {
+    match parse_source(tidings_text::without_mark(text)) {
         Ok(Source::Node(id)) => Ok(id),
         _ => Err(
             "write the publisher's id, which is 64 hex digits. tidings invite FOLDER --list --former shows them",
@@ -112,11 +113,13 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
     opened.map_err(|error| failure(args, &files, VerifyError::Read(error).into()))?;
     let settings = audit.settings()?;
     let check = |node: Option<&Node>| {
-        let mut progress = Progress::new();
+        let mut throttle = Throttle::if_terminal();
         let mut show = |terms: Option<(usize, usize)>| {
-            if let Some((done, all)) = terms {
-                let (done, all) = (count(done as u64), count(all as u64));
-                progress.show_if_due(format_args!("fetched {done} of {all} terms"));
+            if let Some(((done, all), throttle)) = terms.zip(throttle.as_mut()) {
+                throttle.show_if_due(|| {
+                    let (done, all) = (count(done as u64), count(all as u64));
+                    format!("fetched {done} of {all} terms")
+                });
             }
             Ok(())
         };

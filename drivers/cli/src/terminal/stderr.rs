@@ -118,7 +118,7 @@ pub(crate) fn use_json() {
 }
 
 /// Shows a progress row on a terminal. The next message replaces it.
-pub(crate) fn progress(row: impl Display) {
+pub(super) fn progress(row: impl Display) {
     if !JSON.load(Ordering::Relaxed) {
         enqueue(row.to_string());
     }

@@ -6,7 +6,6 @@
 //! sender and the progress display share them within one task.
 
 use std::cell::Cell;
-use std::time::Duration;
 
 use tidings::Outcome;
 use tidings::code::PublishRefusal;
@@ -14,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::terminal::exit::Exit;
 use crate::terminal::format::{self, count};
-use crate::terminal::stderr::{self, log};
+use crate::terminal::progress::Throttle;
 
 /// Counts of this run's records and publications, by outcome.
 #[derive(Debug)]
@@ -168,28 +167,27 @@ impl Ledger {
     /// Shows progress until cancelled: every second on a terminal, and otherwise every 5 s in
     /// which a count has changed or an answer is outstanding.
     pub(super) async fn show_progress(&self) {
-        let terminal = format::stderr_is_terminal();
-        let mut tick = tokio::time::interval(Duration::from_secs(if terminal { 1 } else { 5 }));
-        tick.tick().await;
+        let mut throttle = Throttle::new();
+        let terminal = throttle.is_terminal();
         let mut before = [0; 3];
         loop {
-            tick.tick().await;
+            throttle.due().await;
             let counts = [self.published.get(), self.answered(), self.skipped.get()];
             let has_changed = std::mem::replace(&mut before, counts) != counts;
             if terminal && self.is_stored {
-                stderr::progress(format_args!(
+                throttle.show(format_args!(
                     "stored {}{}",
                     count(self.published.get()),
                     self.rate()
                 ));
             } else if terminal {
                 let (published, answered) = (count(self.published.get()), count(self.answered()));
-                stderr::progress(format_args!(
+                throttle.show(format_args!(
                     "published {published}, answered {answered}{}",
                     self.rate()
                 ));
             } else if has_changed || self.unanswered() > 0 {
-                log(self.line());
+                throttle.show(self.line());
             }
         }
     }

@@ -2,16 +2,14 @@
 //! progress.
 
 use std::io::IsTerminal;
-use std::time::{Duration, Instant};
 
 use clap::Args;
 use tidings::{Start, Subscribe, WallMs};
 
 use crate::terminal::format::{self, clock, count};
-use crate::terminal::stderr::{self, log};
+use crate::terminal::progress::Throttle;
+use crate::terminal::stderr::log;
 use crate::values::time::{parse_since, parse_until};
-
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 pub(crate) struct HistoryArgs {
@@ -66,8 +64,7 @@ impl HistoryArgs {
 #[derive(Debug)]
 pub(super) struct Progress {
     /// `None` if there is nothing to show, or no terminal for it.
-    next_row: Option<Instant>,
-    has_shown: bool,
+    throttle: Option<Throttle>,
     /// When the latest fact was published.
     pub(super) reached: Option<WallMs>,
 }
@@ -75,28 +72,24 @@ pub(super) struct Progress {
 impl Progress {
     pub(super) fn new(is_replay: bool) -> Self {
         // Facts on a terminal show the progress themselves, and would overwrite the row.
-        let shows = is_replay && format::stderr_is_terminal() && !std::io::stdout().is_terminal();
+        let shows = is_replay && !std::io::stdout().is_terminal();
         Self {
-            next_row: shows.then(|| Instant::now() + PROGRESS_INTERVAL),
-            has_shown: false,
+            throttle: Throttle::if_terminal().filter(|_| shows),
             reached: None,
         }
     }
 
     pub(super) fn show_if_due(&mut self, delivered: u64) {
-        let now = Instant::now();
-        if let Some(reached) = self.reached
-            && self.next_row.is_some_and(|at| at <= now)
-        {
-            let (delivered, reached) =
-                (count(delivered), clock(reached.as_millis(), format::now()));
-            stderr::progress(format_args!("replayed {delivered}, up to {reached} UTC"));
-            (self.next_row, self.has_shown) = (Some(now + PROGRESS_INTERVAL), true);
+        if let Some((reached, throttle)) = self.reached.zip(self.throttle.as_mut()) {
+            throttle.show_if_due(|| {
+                let reached = clock(reached.as_millis(), format::now());
+                format!("replayed {}, up to {reached} UTC", count(delivered))
+            });
         }
     }
 
     pub(super) fn finish(&mut self, delivered: u64) {
-        if self.next_row.take().is_some() && self.has_shown {
+        if self.throttle.take().is_some_and(|it| it.has_shown()) {
             log(format_args!("replayed {}", count(delivered)));
         }
     }
