@@ -12,7 +12,7 @@ pub(crate) mod example;
 pub(crate) mod keep;
 pub(crate) mod node_args;
 mod parsed;
-mod permissions;
+pub(crate) mod permissions;
 pub(crate) mod prepared;
 mod presence;
 pub(crate) mod restart;

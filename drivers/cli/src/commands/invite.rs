@@ -15,7 +15,7 @@ mod host;
 mod list;
 mod many;
 mod member;
-mod names;
+pub(crate) mod names;
 mod pass;
 mod theft;
 mod untrusted;

@@ -12,7 +12,7 @@ mod inspect;
 mod issue;
 mod issuer;
 mod lapses;
-mod list;
+pub(crate) mod list;
 mod meter;
 mod renew;
 mod stations;

@@ -9,10 +9,10 @@
 pub(super) mod args;
 mod in_flight;
 mod input;
-mod json_stream;
+pub(crate) mod json_stream;
 mod ledger;
-mod lines;
-mod record;
+pub(crate) mod lines;
+pub(crate) mod record;
 mod stored;
 mod storing;
 

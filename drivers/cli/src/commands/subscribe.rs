@@ -7,17 +7,17 @@
 mod advice;
 mod anycasts;
 pub(super) mod args;
-mod audit;
+pub(crate) mod audit;
 mod checkpoints;
 mod history;
-mod journal;
+pub(crate) mod journal;
 mod missing;
 mod output;
 mod position;
 mod print;
 mod reader;
 mod station_timeout;
-mod template;
+pub(crate) mod template;
 
 use tidings::{RealmId, Refusal, Sources, Subscribe, topic};
 use tidings_common::CheckpointFile;

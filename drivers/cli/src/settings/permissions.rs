@@ -13,7 +13,7 @@ use crate::values::{parse, realm};
 type Permission = (String, Admission);
 
 /// A realm's name and the nodes of its rule. `None` stands for all realms without one.
-pub(super) type Rule = (Option<String>, Admission);
+pub(crate) type Rule = (Option<String>, Admission);
 
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct PermissionSettings {
@@ -131,7 +131,7 @@ impl PermissionSettings {
             .collect()
     }
 
-    pub(super) fn apply(&self, rules: AccessRules) -> AccessRules {
+    pub(crate) fn apply(&self, rules: AccessRules) -> AccessRules {
         self.add(rules, usize::MAX)
     }
 
@@ -151,7 +151,7 @@ impl PermissionSettings {
     }
 
     /// Finds the first mistaken rule. `admission` has the station's other rules, and is valid.
-    pub(super) fn mistake(&self, admission: &AccessRules) -> Option<Mistake> {
+    pub(crate) fn mistake(&self, admission: &AccessRules) -> Option<Mistake> {
         let filters: Vec<_> = self.filters().collect();
         // `--admit` takes a realm's name, but here that name is a single topic.
         let longer = filters.iter().filter(|(_, filter)| filter.contains('/'));
@@ -184,7 +184,7 @@ fn realm_of(filter: &str) -> RealmId {
 }
 
 /// Parses `[REALM=]WHO`.
-pub(super) fn parse_rule(text: &str) -> Result<Rule, String> {
+pub(crate) fn parse_rule(text: &str) -> Result<Rule, String> {
     let (realm, who) = realm::split_setting(text)?;
     match parse_who(who)? {
         Admission::Own => {
@@ -222,7 +222,7 @@ fn parse_who(text: &str) -> Result<Admission, String> {
 }
 
 /// The inverse of [`parse_who`].
-pub(super) fn who_text(who: &Admission) -> String {
+pub(crate) fn who_text(who: &Admission) -> String {
     match who {
         Admission::Open => "open".to_owned(),
         Admission::Members => "members".to_owned(),

@@ -9,33 +9,18 @@
 //! The test needs Linux, root and iproute2, and is skipped otherwise. It is slow, so it runs only
 //! with `--ignored` or `--include-ignored`.
 
-#[path = "../../src/commands/subscribe/audit.rs"]
-#[allow(dead_code, reason = "a part of the command, of which a part is used")]
-mod audit;
 mod balance;
 #[path = "../common/mod.rs"]
 mod common;
 mod exposure;
 mod mesh;
 mod mio;
-#[path = "../../src/commands/subscribe/missing.rs"]
-#[allow(unused_imports, reason = "its tests are run where it belongs")]
-mod missing;
 mod net;
 mod party;
 #[path = "../daily_use/site.rs"]
 #[allow(dead_code, reason = "the test `cli` uses the rest")]
 mod site;
 mod untrusted;
-
-/// The part of the command's `terminal` module that the ledger needs.
-mod terminal {
-    pub(crate) mod format {
-        pub(crate) fn count(number: u64) -> String {
-            number.to_string()
-        }
-    }
-}
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};

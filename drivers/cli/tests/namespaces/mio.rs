@@ -11,9 +11,8 @@ use tidings::{
     Delivery, Item, Mode, Notice, OnFull, Outcome, Publish, RealmId, Refusal, Sources, Subscribe,
     crypto::SecretKey,
 };
+use tidings_cli::Audit;
 use tidings_mio::{Node, NodeSettings, Pending, StationServer, StationSettings};
-
-use crate::audit::Audit;
 
 const MINUTE: Duration = Duration::from_secs(60);
 

@@ -5,8 +5,6 @@
 //! contain a separator or a quote, so no dialect has to be guessed. If the file is a spreadsheet
 //! with a header, `columns` first reduces its rows to that form.
 
-// The fuzz target `command` includes this file by its path, which changes where its modules lie.
-#[path = "names/odd_rows.rs"]
 mod odd_rows;
 
 use std::collections::BTreeMap;
@@ -44,17 +42,17 @@ const IGNORES_CASE: bool = cfg!(any(target_os = "macos", windows));
 
 /// A member in the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Line {
+pub(crate) struct Line {
     /// The first line of the file has number 1.
     pub(super) number: usize,
-    pub(super) name: String,
-    pub(super) id: Option<NodeId>,
+    pub(crate) name: String,
+    pub(crate) id: Option<NodeId>,
 }
 
 /// What the file holds.
 #[derive(Debug, Default)]
-struct Table {
-    members: Vec<Line>,
+pub(crate) struct Table {
+    pub(crate) members: Vec<Line>,
     /// The number of the line with the columns' titles.
     header: Option<usize>,
     /// The numbers of the lines above the header.
@@ -64,6 +62,8 @@ struct Table {
     nameless: Vec<usize>,
     /// The numbers of the lines that repeat an earlier one.
     repeats: Vec<usize>,
+    /// A warning of a row that may be no member.
+    oddity: Option<String>,
 }
 
 /// A name is also that of a folder, so a shell may have completed it with a slash.
@@ -80,23 +80,7 @@ pub(super) fn parse_name(text: &str) -> Result<String, String> {
 
 /// Reads the members in a file, and logs which lines it has left out.
 pub(super) fn read(file: &Path) -> Result<Vec<Line>, Failure> {
-    let unusable = |why: &str| Failure::usage(format!("cannot use {}: {why}", file.display()));
-    let bytes = File::open(file).and_then(read_within_limits);
-    let bytes = bytes.map_err(|error| unusable(&textfile::describe(&error)))?;
-    // A spreadsheet in a legacy encoding is usable if its names and ids are ASCII.
-    let (text, _) = decode_lossy(&bytes);
-    let mut lines = (text.split(['\n', '\r'])).filter(|line| line.contains(char::is_alphanumeric));
-    if lines.nth(MAX_LINES).is_some() {
-        return Err(unusable(&too_many_lines()));
-    }
-    let table = parse_table(&text).map_err(|(line, why)| bad_line(file, line, why))?;
-    if table.members.is_empty() {
-        return Err(unusable(
-            "it has no names. write NAME or NAME ID on each line",
-        ));
-    }
-    let oddity =
-        odd_rows::check(&table.members).map_err(|(line, why)| bad_line(file, line, why))?;
+    let table = load(file)?;
     let numbers = |lines: &[usize]| some_of(lines.iter().map(usize::to_string));
     if !table.titles.is_empty() {
         let titles = numbers(&table.titles);
@@ -121,10 +105,31 @@ pub(super) fn read(file: &Path) -> Result<Vec<Line>, Failure> {
             count(table.repeats.len() as u64)
         )),
     }
-    if let Some(warning) = oddity {
+    if let Some(warning) = table.oddity {
         log(warning);
     }
     Ok(table.members)
+}
+
+pub(crate) fn load(file: &Path) -> Result<Table, Failure> {
+    let unusable = |why: &str| Failure::usage(format!("cannot use {}: {why}", file.display()));
+    let bytes = File::open(file).and_then(read_within_limits);
+    let bytes = bytes.map_err(|error| unusable(&textfile::describe(&error)))?;
+    // A spreadsheet in a legacy encoding is usable if its names and ids are ASCII.
+    let (text, _) = decode_lossy(&bytes);
+    let mut lines = (text.split(['\n', '\r'])).filter(|line| line.contains(char::is_alphanumeric));
+    if lines.nth(MAX_LINES).is_some() {
+        return Err(unusable(&too_many_lines()));
+    }
+    let mut table = parse_table(&text).map_err(|(line, why)| bad_line(file, line, why))?;
+    if table.members.is_empty() {
+        return Err(unusable(
+            "it has no names. write NAME or NAME ID on each line",
+        ));
+    }
+    table.oddity =
+        odd_rows::check(&table.members).map_err(|(line, why)| bad_line(file, line, why))?;
+    Ok(table)
 }
 
 /// Stops at the first limit that the file exceeds, so that a wrong file takes little time and

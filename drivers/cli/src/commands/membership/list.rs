@@ -7,7 +7,7 @@
 //! A list may have tens of thousands of records. A process therefore parses the file only when it
 //! has changed, and verifies a record once, when it first needs it.
 
-mod contents;
+pub(crate) mod contents;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -19,7 +19,7 @@ const EARLY_PARSES: usize = 16;
 const BATCH_RECORDS: usize = 4096;
 
 #[derive(Debug, Default)]
-pub(super) struct JsonStream {
+pub(crate) struct JsonStream {
     waiting: VecDeque<Waiting>,
     open: OpenValue,
     /// The line number and indentation of the broken value whose remainder is being rejected.
@@ -48,18 +48,18 @@ struct OpenValue {
 }
 
 impl JsonStream {
-    pub(super) fn feed(&mut self, lines: Vec<Line>) {
+    pub(crate) fn feed(&mut self, lines: Vec<Line>) {
         self.waiting.extend(lines.into_iter().map(Waiting::Line));
     }
 
     /// Whether another batch is due before more input.
-    pub(super) fn has_waiting(&self, at_end: bool) -> bool {
+    pub(crate) fn has_waiting(&self, at_end: bool) -> bool {
         !self.waiting.is_empty() || at_end && !self.open.text.is_empty()
     }
 
     /// Returns the next records that the lines so far complete. `at_end` says that no more lines
     /// follow.
-    pub(super) fn batch(&mut self, at_end: bool) -> Vec<Record> {
+    pub(crate) fn batch(&mut self, at_end: bool) -> Vec<Record> {
         let mut records = Vec::new();
         while records.len() < BATCH_RECORDS {
             let is_open = !self.open.text.is_empty();

@@ -8,7 +8,7 @@ pub(super) const MAX_BYTES: usize = 16 << 20;
 
 /// One line, without its byte order mark and its `\n` or `\r\n`.
 #[derive(Debug)]
-pub(super) struct Line {
+pub(crate) struct Line {
     /// Counted from 1.
     pub(super) number: u64,
     /// `None` if the line exceeds [`MAX_BYTES`].
@@ -17,7 +17,7 @@ pub(super) struct Line {
 
 /// Holds the incomplete line between two reads.
 #[derive(Debug, Default)]
-pub(super) struct LineSplitter {
+pub(crate) struct LineSplitter {
     partial: Vec<u8>,
     number: u64,
     /// Whether the rest of an overlong line is being discarded.
@@ -26,7 +26,7 @@ pub(super) struct LineSplitter {
 
 impl LineSplitter {
     /// Returns the lines that `chunk` completes. An empty chunk marks the end of the input.
-    pub(super) fn feed(&mut self, chunk: &[u8]) -> Vec<Line> {
+    pub(crate) fn feed(&mut self, chunk: &[u8]) -> Vec<Line> {
         let mut lines = Vec::new();
         for piece in chunk.split_inclusive(|byte| *byte == b'\n') {
             let complete = piece.ends_with(b"\n");

@@ -7,14 +7,14 @@ use crate::values::json::Encoded;
 
 /// A line, a JSON value or a whole input.
 #[derive(Debug)]
-pub(super) struct Record {
+pub(crate) struct Record {
     /// The line where the record starts. `None` if the record is the whole input.
-    pub(super) line: Option<u64>,
-    pub(super) content: Content,
+    pub(crate) line: Option<u64>,
+    pub(crate) content: Content,
 }
 
 #[derive(Debug)]
-pub(super) enum Content {
+pub(crate) enum Content {
     Text(String),
     Json(Encoded),
     Bytes(Vec<u8>),

@@ -75,7 +75,7 @@ impl Lane {
 
 /// Totals of the items received so far.
 #[derive(Debug, Default)]
-pub(crate) struct Audit {
+pub struct Audit {
     lanes: BTreeMap<[u64; 2], Lane>,
     hasher: RandomState,
     uses: u64,
@@ -120,7 +120,7 @@ impl Audit {
     }
 
     /// A fact was delivered.
-    pub(crate) fn fact(&mut self, fact: &Delivery) {
+    pub fn fact(&mut self, fact: &Delivery) {
         self.delivered += 1;
         self.late += u64::from(fact.late());
         let (Some(epoch), false) = (fact.epoch(), fact.anycast()) else {
@@ -160,7 +160,7 @@ impl Audit {
     }
 
     /// A notice was delivered.
-    pub(crate) fn notice(&mut self, notice: &Notice) {
+    pub fn notice(&mut self, notice: &Notice) {
         self.verdict.handle_notice(notice);
         self.has_loss |= notice.is_loss();
         match notice {
@@ -279,7 +279,7 @@ impl Audit {
 
     /// Returns the ledger line, and whether anything may be missing. `clear_refused` counts the
     /// facts that were refused for being unsealed.
-    pub(crate) fn close(
+    pub fn close(
         &self,
         mode: Mode,
         status: Option<&SubscriptionStatus>,
@@ -342,7 +342,5 @@ impl Audit {
     }
 }
 
-// The test `namespaces` includes this file by its path.
 #[cfg(test)]
-#[path = "audit/tests.rs"]
 mod tests;

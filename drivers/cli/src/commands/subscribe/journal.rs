@@ -145,20 +145,20 @@ pub(super) fn sync(file: &File) -> io::Result<()> {
 
 /// One write to the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Entry<'a> {
-    pub(super) offset: u64,
-    pub(super) bytes: &'a [u8],
+pub(crate) struct Entry<'a> {
+    pub(crate) offset: u64,
+    pub(crate) bytes: &'a [u8],
 }
 
 impl<'a> Entry<'a> {
-    pub(super) fn encode(self) -> Vec<u8> {
+    pub(crate) fn encode(self) -> Vec<u8> {
         let length = (self.bytes.len() as u64).to_be_bytes();
         let entry = [&self.offset.to_be_bytes(), &length, self.bytes].concat();
         [FORM, &crc32fast::hash(&entry).to_be_bytes(), &entry].concat()
     }
 
     /// Ignores what a longer, earlier entry has left after this one.
-    pub(super) fn decode(journal: &'a [u8]) -> Option<Self> {
+    pub(crate) fn decode(journal: &'a [u8]) -> Option<Self> {
         let (crc, entry) = journal.strip_prefix(FORM)?.split_first_chunk()?;
         let (offset, rest) = entry.split_first_chunk()?;
         let (length, rest) = rest.split_first_chunk()?;

@@ -85,7 +85,7 @@ impl Contents {
     }
 
     /// Parses the list of `key`, which says what kind of key that is.
-    pub(super) fn parse(path: PathBuf, text: &str, key: KeyId) -> Result<(Self, Owner), Failure> {
+    pub(crate) fn parse(path: PathBuf, text: &str, key: KeyId) -> Result<(Self, Owner), Failure> {
         let file = parse(&path, text, key)?;
         let owner = Owner {
             key,
@@ -133,7 +133,7 @@ impl Contents {
         self.file.records = records.iter().map(Entry::of).collect();
     }
 
-    pub(super) fn text(&self) -> Result<String, Failure> {
+    pub(crate) fn text(&self) -> Result<String, Failure> {
         let text = serde_json::to_string_pretty(&self.file);
         Ok(text.map_err(|error| unusable(&self.path, error))? + "\n")
     }
