@@ -42,6 +42,19 @@ describe("positions", { concurrency: 4 }, () => {
     assert.deepEqual(payloads(await history(node, "demo/a", { resume })), ["three"]);
   });
 
+  it("a position that PowerShell has saved as UTF-16 still resumes", async (t) => {
+    const server = await station(t);
+    const [node, resume] = [await opened(t, server.address), join(server.folder, "positions")];
+    const reader = await node.read("demo/a", { ...OPEN, resume });
+    await node.send("demo/a", "one");
+    await take(reader, 1);
+    reader.commit();
+    await reader.close();
+    writeFileSync(resume, `\ufeff${readFileSync(resume, "utf8")}`, "utf16le");
+    await node.send("demo/a", "two");
+    assert.deepEqual(payloads(await history(node, "demo/a", { resume })), ["two"]);
+  });
+
   it("a killed process leaves its commit, and no lock", async (t) => {
     const server = await station(t);
     const [node, resume] = [await opened(t, server.address), join(server.folder, "positions")];
