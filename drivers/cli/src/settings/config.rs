@@ -14,6 +14,7 @@ use super::readers::report_error;
 use super::station::StationPart;
 use crate::files::tomlfile::{self, Context, Fault, Section};
 use crate::terminal::exit::Failure;
+use crate::terminal::stderr::log;
 
 /// A validated configuration.
 #[derive(Debug, Default)]
@@ -29,7 +30,16 @@ impl Config {
         let Some(file) = file else {
             return Ok(Self::default());
         };
-        Self::load(file).map_err(|faults| tomlfile::config_error(file, &faults).into())
+        let unusable = |faults: Vec<Fault>| Failure::from(tomlfile::config_error(file, &faults));
+        let text = tomlfile::read_config(file).map_err(unusable)?;
+        // A redirection leaves such a file if its command fails.
+        if text.trim().is_empty() {
+            let file = file.display();
+            log(format_args!(
+                "warning: {file} is empty. if it should be an invitation, make it again"
+            ));
+        }
+        Self::parse(file, &text).map_err(unusable)
     }
 
     /// Like `load_or_default`, for `tidings station`. A file without `[station]` is the wrong file

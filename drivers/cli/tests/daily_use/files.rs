@@ -70,6 +70,20 @@ fn every_file_accepts_a_mark_crlf_upper_case_and_utf16() {
 }
 
 #[test]
+fn a_fault_that_an_editor_does_not_show_is_named() {
+    let site = Site::new();
+    for (text, code, cause) in [
+        ("[node]\nrealm =\u{a0}\"demo\"\n", 2, "no-break space"),
+        ("[node]\nrealm\u{a0}= \"demo\"\n", 2, "no-break space"),
+        ("\r\n", 0, "config is empty"),
+    ] {
+        site.write("config", text);
+        let run = site.publish("--config config", "");
+        run.exits(code).logged(cause);
+    }
+}
+
+#[test]
 fn publishers_with_one_key_can_start_together() {
     let site = Site::new();
     site.keygen("key");

@@ -91,9 +91,19 @@ pub fn parse<T>(
 ) -> Result<T, Vec<Fault>> {
     let mut context = Context::new(file, text);
     let (table, errors) = DeTable::parse_recoverable(text);
+    // Text that was copied from a page can have this space, which looks like an ordinary one.
+    let odd_spaces = text.match_indices('\u{a0}');
+    let lines_with_odd_space = Vec::from_iter(odd_spaces.map(|(at, _)| context.line(at)));
     for error in errors {
         let line = error.span().map_or(0, |span| context.line(span.start));
-        context.report_at(line, "", error.message());
+        let what = match lines_with_odd_space.binary_search(&line) {
+            Ok(_) => format!(
+                "{}. the line has a no-break space, so type it again",
+                error.message()
+            ),
+            Err(_) => error.message().to_owned(),
+        };
+        context.report_at(line, "", what);
     }
     if !context.faults.is_empty() {
         return Err(context.faults);
