@@ -86,6 +86,7 @@ features() {
 libraries() {
     cargo metadata --no-deps --format-version 1 | jq -r '.packages[] |
         select(.publish == null and any(.targets[]; .kind == ["lib"])) |
+        select(.name != "tidings-cli") |
         [.name, (.features | keys[] | select(test("^default$|^__") | not))] | join(" ")'
 }
 
