@@ -79,7 +79,7 @@ soak() {
     TIDINGS_LINES=100000 "${cli[@]}" daily_use::end_to_end
     TIDINGS_OUTAGE_SECONDS=100 TIDINGS_OUTAGE_RATE=500 "${cli[@]}" outages::
     "${test[@]}" cli -- --ignored faults:: --skip={python,tokio_short,mio_short}
-    cargo test --locked --release -p tidings-common --features log-store --lib log_store -- --ignored
+    cargo test --locked --release -p tidings-store --features log-store --lib log_store -- --ignored
 }
 
 # Stories with fresh seeds. Some begin on the previous release.

@@ -11,7 +11,7 @@
     reason = "the module is private, so it is compiled in whole"
 )]
 
-#[path = "../../drivers/parts/common/src/store/log_store/packing.rs"]
+#[path = "../../drivers/parts/store/src/log_store/packing.rs"]
 mod packing;
 
 use std::ops::ControlFlow;

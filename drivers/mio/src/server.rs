@@ -16,8 +16,9 @@ use tidings::{
 };
 use tidings_common::{
     ConnectionCounts, IoCounters, PeerAddress, PeerError, RejectedConnections, ResolverThread,
-    StartError, StationSettings, StoreMessage, tcp, timeouts,
+    StartError, StationSettings, tcp, timeouts,
 };
+use tidings_store::StoreMessage;
 use tidings_tls::TlsFaults;
 
 use crate::poll_driver::PollDriver;
@@ -121,7 +122,8 @@ impl StationServer {
         let started = server.shared.lock().stores.start(stores, deliver);
         // This wakes the event loop, which then polls the station for the stores.
         server.with(|_, _| {});
-        started.map(|()| server)
+        started.map_err(|error| StartError::Io { kind: error.kind() })?;
+        Ok(server)
     }
 
     /// The station's id.

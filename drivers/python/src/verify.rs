@@ -192,7 +192,10 @@ fn describe(findings: &Findings) -> String {
     let names = Names::new(&findings.terms);
     let mut lines = Vec::from_iter(findings.faults.iter().map(|it| names.describe_fault(it)));
     if findings.omitted > 0 {
-        lines.push(format!("and {} more", parse::grouped(findings.omitted)));
+        lines.push(format!(
+            "and {} more",
+            tidings_text::grouped(findings.omitted)
+        ));
     }
     format!("it is not proved complete. {}", lines.join("\n"))
 }

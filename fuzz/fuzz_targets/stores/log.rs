@@ -8,8 +8,8 @@ use tidings::crypto::SecretKey;
 use tidings::internal::fakes::entropy;
 use tidings::store::{Commit, Entry, Event, Locate, Read, Request, Retention};
 use tidings::{Instant, Now, RealmId, Seed, Station, StationConfig, WallMs};
-use tidings_common::internal::logs::log_file;
-use tidings_common::{LogStore, data};
+use tidings_store::internal::logs::log_file;
+use tidings_store::{LogStore, data};
 
 use crate::Damage;
 

@@ -1,7 +1,7 @@
 //! Answers the client's questions correctly, wrongly, late, twice or never.
 
-use tidings::code::{SealPolicy, SourceRefusal, UnopenedReason};
 use tidings::SourceAnswer;
+use tidings::code::{SealPolicy, SourceRefusal, UnopenedReason};
 use tidings::keyring::KeySelector;
 use tidings::{Answer, AskId, Group, GroupId, Misuse, Question, Token};
 

@@ -24,8 +24,8 @@ use std::path::{Path, PathBuf};
 
 use bytesize::ByteSize;
 use clap::{Args, Subcommand};
-use tidings_common::data::{self, StoreReport};
-use tidings_common::internal::{RECORDS_FILE, backup_with};
+use tidings_store::data::{self, StoreReport};
+use tidings_store::internal::{RECORDS_FILE, backup_with};
 
 #[cfg(not(feature = "backbone"))]
 use self::no_backbone::{self as download, self as upload};

@@ -19,7 +19,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tidings_common::{RecordStore, RecordStoreHealth};
+use tidings_store::{RecordStore, RecordStoreHealth};
 use tidings_tokio::{StationServer, StationServerBuilder};
 
 use super::monitor::Monitor;

@@ -34,7 +34,7 @@ use tidings::record::Record;
 use tidings::store::Retention;
 use tidings::topic;
 use tidings_common::files::KeyStore;
-use tidings_common::{RecordStore, StateFile};
+use tidings_store::{RecordStore, StateFile};
 use tidings_tokio::StationServer;
 
 use self::folder::{Folder, Realm};

@@ -4,8 +4,8 @@
 //! These flags add and remove topic filters. The newest message of each matching topic, its *last
 //! value*, outlasts the log's age and size limits, so that a rarely changed setting is not lost.
 
-use tidings_common::internal::logs::{forget_lost_topics, has_lost_topics, values_beyond_log};
-use tidings_common::{LogStore, LogStoreError};
+use tidings_store::internal::logs::{forget_lost_topics, has_lost_topics, values_beyond_log};
+use tidings_store::{LogStore, LogStoreError};
 
 use crate::settings::keep::KeepSettings;
 use crate::terminal::format::count;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytesize::ByteSize;
 use tidings::store::{Contents, Event, Locate, Request};
 use tidings::{RealmId, WallMs};
-use tidings_common::internal::logs::{log_file, realms_in};
+use tidings_store::internal::logs::{log_file, realms_in};
 use tidings_tokio::{LogStore, Retention};
 
 use super::kept_values;

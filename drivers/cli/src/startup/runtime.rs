@@ -2,7 +2,7 @@
 
 use std::io;
 
-use tidings_common::open_files;
+use tidings_store::open_files;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::terminal::exit::Failure;

@@ -6,8 +6,8 @@
 
 use std::path::{Path, PathBuf};
 
-use tidings_common::RecordStoreHealth;
 use tidings_common::files::SecretFile;
+use tidings_store::RecordStoreHealth;
 use tidings_tokio::{RecordStore, StationServer, StationServerBuilder};
 
 use super::backbone::{self, Health};

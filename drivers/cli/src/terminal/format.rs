@@ -3,8 +3,8 @@
 use std::io::IsTerminal;
 use std::time::UNIX_EPOCH;
 
-pub(crate) use tidings_common::formats::parse::grouped as count;
 pub(crate) use tidings_common::formats::times::{duration, utc};
+pub(crate) use tidings_text::grouped as count;
 
 const DAY_MS: u64 = 86_400_000;
 

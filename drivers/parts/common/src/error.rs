@@ -6,9 +6,10 @@ use std::io;
 use std::net::SocketAddr;
 
 use tidings::ConfigError;
+use tidings_store::open_files;
 use tidings_tls::ConfigFault;
 
-use crate::{EpochFileError, open_files};
+use crate::EpochFileError;
 
 /// Why a node or a station did not start. Nothing was left running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -35,7 +35,6 @@ pub(crate) mod removed_file;
 mod secret_file;
 #[cfg(feature = "files")]
 mod sources;
-pub(crate) mod state_file;
 #[cfg(all(feature = "files", feature = "json"))]
 pub(crate) mod subkeys;
 

@@ -1,11 +1,6 @@
 //! Exports the helpers that the `tidings` command and the language bindings need from this crate's
 //! private modules. It is not part of the public interface.
 
-#[cfg(feature = "data")]
-pub mod backups;
-#[cfg(feature = "log-store")]
-pub mod logs;
-
 #[cfg(feature = "checkpoint-file")]
 pub use crate::files::checkpoint_file::{cache_only_small_checkpoints, checkpoint_path};
 #[cfg(feature = "files")]
@@ -27,12 +22,6 @@ pub use crate::report::with_current_subscriber;
 #[cfg(feature = "files")]
 pub use crate::settings::endpoint::{endpoint_settings, granted_settings};
 pub use crate::simulation::{Simulation, TimeSource, Turns};
-#[cfg(feature = "data")]
-pub use crate::store::data::backup::backup_with;
-#[cfg(feature = "data")]
-pub use crate::store::data::destination::MARKER as INCOMPLETE_BACKUP_FILE;
-#[cfg(feature = "store")]
-pub use crate::store::record_store::FILE_NAME as RECORDS_FILE;
 
 /// The most bytes of an outgoing WebSocket message, which are those of one TLS record. Browsers and
 /// stations read only whole messages, so a longer one would make a slow link look silent.

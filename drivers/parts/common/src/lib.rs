@@ -20,15 +20,12 @@ mod machine;
 mod net;
 #[doc(hidden)]
 pub mod node;
-#[doc(hidden)]
-pub mod open_files;
 mod random;
 mod report;
 #[doc(hidden)]
 pub mod secrets;
 mod settings;
 mod simulation;
-mod store;
 pub mod timeouts;
 
 pub use clock::Clock;
@@ -39,7 +36,6 @@ pub use files::epoch::{EpochFile, EpochFileError};
 #[cfg(feature = "files")]
 pub use files::invite::{PassOptions, invite};
 pub use files::removed_file::{DistributorError, RemovedFile};
-pub use files::state_file::{StateFile, StateFileError, StateFileLock};
 pub use net::address::{AddressError, ListenAddress, StationAddress};
 pub use net::connection_limits::{
     ConnectionCounts, ConnectionLimiter, ConnectionLimits, ConnectionPermit, LimitReached,
@@ -61,12 +57,6 @@ pub use node::static_resolver::StaticResolver;
 pub use node::{Read, Since, Target};
 pub use random::{generate_key, generate_seeds};
 pub use settings::{NodeSettings, StationSettings};
-#[cfg(feature = "data")]
-pub use store::data;
-#[cfg(feature = "log-store")]
-pub use store::log_store::{LogStore, LogStoreError};
-#[cfg(feature = "store")]
-pub use store::record_store::{RecordStore, RecordStoreError, RecordStoreHealth};
 #[cfg(feature = "json")]
 #[doc(inline)]
 pub use tidings_json as json;
@@ -88,7 +78,6 @@ pub use self::{
     node::resolver::ResolverThread,
     report::Reporter,
     settings::{NodeParts, StationParts},
-    store::store_threads::{StoreMessage, StoreThreads, Stores},
 };
 #[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]

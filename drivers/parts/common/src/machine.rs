@@ -10,9 +10,10 @@ use tidings::pump::Machine;
 use tidings::{
     Answer, AskId, Client, GroupId, LinkId, LinkState, NodeId, Now, Station, StationRef, Subscribe,
 };
+use tidings_store::StoreThreads;
 
 use crate::random::{fresh_bytes, top_up};
-use crate::{StoreThreads, timeouts};
+use crate::timeouts;
 
 /// A state machine that a driver can run.
 pub trait Hosted: Machine {

@@ -15,6 +15,7 @@ use std::time::Duration;
 use tidings::crypto::{SecretKey, Signer};
 use tidings::diagnostic::Diagnostic;
 use tidings::{Batches, Client, ClientConfig, ConfigError, Group, Station, StationConfig};
+use tidings_store::Stores;
 use tidings_tls::{NodeKey, Tls};
 
 use self::for_tokio::DriverOptions;
@@ -22,7 +23,7 @@ use crate::files::epoch::LateClaim;
 use crate::simulation::Simulation;
 use crate::{
     AddressError, Clock, ConnectionLimiter, ConnectionLimits, EpochFile, ListenAddress,
-    PeerAddress, PeerTable, Reporter, Resolver, ResolverThread, StartError, StationAddress, Stores,
+    PeerAddress, PeerTable, Reporter, Resolver, ResolverThread, StartError, StationAddress,
 };
 
 /// A node's key, its settings and its stations.
@@ -328,11 +329,11 @@ impl StationSettings {
     /// The station answers a publication of that realm once it is on disk, and serves the realm's
     /// history. The store runs on a thread of its own, and closes with the station. Subscribers
     /// resume after a restart only if the station has the same key. For settings that outlast the
-    /// retention, first call [`LogStore::keep_last`](crate::LogStore::keep_last).
+    /// retention, first call [`LogStore::keep_last`](tidings_store::LogStore::keep_last).
     #[cfg(feature = "log-store")]
     pub fn keep(
         mut self,
-        mut store: crate::LogStore,
+        mut store: tidings_store::LogStore,
         retention: tidings::store::Retention,
     ) -> Self {
         self.config = self.config.keep(store.realm(), retention, store.contents());

@@ -1,4 +1,4 @@
-//! Turns the bytes of a file or a stream into text, and parses the durations that users write.
+//! Turns the bytes of a file or a stream into text, parses durations, and formats numbers.
 //!
 //! All crates of tidings read text by one rule. A byte order mark selects UTF-8, UTF-16LE or
 //! UTF-16BE, and text without a mark is UTF-8. Files that were joined can have a mark at the start
@@ -10,6 +10,7 @@
 mod duration;
 #[cfg_attr(target_family = "wasm", path = "no_encodings.rs")]
 mod encodings;
+mod number;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -17,6 +18,7 @@ use std::fmt;
 #[cfg(feature = "durations")]
 pub use duration::{DurationError, parse_duration};
 pub use encodings::Reader;
+pub use number::grouped;
 use zeroize::Zeroize;
 
 const MARK: &str = "\u{feff}";

@@ -5,7 +5,8 @@
 
 use std::sync::Arc;
 
-use tidings_common::{RecordStore, StartError};
+use tidings_common::StartError;
+use tidings_store::RecordStore;
 
 use super::host::StationHost;
 use super::{StationServer, StationServerBuilder};

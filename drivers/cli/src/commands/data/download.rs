@@ -22,12 +22,13 @@ use tidings::internal::backbone::{LogWriter, Piece, StreamReader};
 use tidings::record::Record;
 use tidings::store::{Commit, Event, Request};
 use tidings::{RealmId, RecordWrites};
-use tidings_common::internal::RECORDS_FILE;
-use tidings_common::internal::backups::{mark_log, mark_records};
-use tidings_common::internal::logs::log_file;
-use tidings_common::{LogStore, RecordStore, generate_seeds};
+use tidings_common::generate_seeds;
 use tidings_nats::Backbone;
 use tidings_nats::internal::{Bookmark, LogDownload, Streams, TransferError};
+use tidings_store::internal::RECORDS_FILE;
+use tidings_store::internal::backups::{mark_log, mark_records};
+use tidings_store::internal::logs::log_file;
+use tidings_store::{LogStore, RecordStore};
 use tokio::runtime::Handle;
 
 use super::progress::show_progress;

@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use tidings_common::data::StoreReport;
 use tidings_common::files::{KeyStore, SecretFile};
+use tidings_store::data::StoreReport;
 
 use crate::commands::membership::{Issuer, Terms};
 use crate::commands::up::folder::Folder;

@@ -10,7 +10,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use tidings_common::StateFile;
+use tidings_store::StateFile;
 
 use crate::files::textfile;
 use crate::terminal::exit::Failure;

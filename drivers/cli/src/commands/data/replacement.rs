@@ -11,10 +11,10 @@ use std::path::Path;
 
 use tidings::store::Retention;
 use tidings::{RealmId, WallMs};
-use tidings_common::LogStore;
 use tidings_nats::internal::{
     Bookmark, Claim, Settings, Size, Streams, Target, Upload, restore_name,
 };
+use tidings_store::LogStore;
 
 use super::saves::Saves;
 use super::sending::{self, Fallible, now};

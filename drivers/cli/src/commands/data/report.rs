@@ -22,7 +22,7 @@ use bytesize::ByteSize;
 use serde_json::{Value, json};
 use tidings::WallMs;
 use tidings::store::Extent;
-use tidings_common::data::{DamagedRange, LogReport, StoreReport};
+use tidings_store::data::{DamagedRange, LogReport, StoreReport};
 
 use super::keys::Damage;
 use crate::startup::logs::how_long;

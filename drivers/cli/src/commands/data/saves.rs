@@ -15,8 +15,8 @@ use std::{fs, io};
 
 use tidings::internal::backbone::Piece;
 use tidings::{RealmId, WallMs};
-use tidings_common::LogStore;
 use tidings_nats::internal::{LogDownload, save_name};
+use tidings_store::LogStore;
 
 use super::download::{self, Stop};
 use crate::terminal::format::count;

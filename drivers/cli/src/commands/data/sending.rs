@@ -13,8 +13,8 @@ use tidings::internal::backbone::{LogReader, Piece};
 use tidings::store::{Event, Request};
 use tidings::wire::Publication;
 use tidings::{PublicationHash, WallMs};
-use tidings_common::LogStore;
 use tidings_nats::internal::{Size, Upload};
+use tidings_store::LogStore;
 
 use super::progress::show_progress;
 use super::saves::Save;

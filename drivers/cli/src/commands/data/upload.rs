@@ -19,12 +19,12 @@ use futures_util::future::join_all;
 use tidings::record::Record;
 use tidings::store::Retention;
 use tidings::{KeyId, RealmId};
-use tidings_common::data;
-use tidings_common::internal::logs::{realms_in, values_beyond_log};
-use tidings_common::internal::{INCOMPLETE_BACKUP_FILE, RECORDS_FILE};
-use tidings_common::{LogStore, RecordStore, StateFile, StateFileError, StateFileLock};
 use tidings_nats::Backbone;
 use tidings_nats::internal::{Settings, Streams, Upload};
+use tidings_store::data;
+use tidings_store::internal::logs::{realms_in, values_beyond_log};
+use tidings_store::internal::{INCOMPLETE_BACKUP_FILE, RECORDS_FILE};
+use tidings_store::{LogStore, RecordStore, StateFile, StateFileError, StateFileLock};
 use tokio::time::sleep;
 
 use super::progress::show_progress;

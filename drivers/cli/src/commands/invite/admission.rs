@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tidings::NodeId;
 use tidings::record::Statement;
-use tidings_common::{StateFile, StateFileError, StateFileLock};
+use tidings_store::{StateFile, StateFileError, StateFileLock};
 
 use crate::commands::membership::{self, DeliveryArgs, Issuer, TermNotes};
 use crate::commands::up::folder::{Folder, unwritable};

@@ -13,7 +13,7 @@ use std::{fs, thread};
 use tidings::NodeId;
 use tidings::grant::Grant;
 use tidings::record::{Subject, TermDraft};
-use tidings_common::{StateFile, StateFileError};
+use tidings_store::{StateFile, StateFileError};
 
 use super::grant_file::{GrantFile, GrantFiles};
 use super::names::{self, Line};

@@ -12,8 +12,8 @@ use tempfile::TempDir;
 use tidings::crypto::SecretKey;
 use tidings::record::{Inviter, Statement, Subject};
 use tidings::{NodeId, WallMs};
-use tidings_common::StateFile;
 use tidings_common::files::key_text;
+use tidings_store::StateFile;
 
 use super::addresses::Addresses;
 use super::admission::{self, LOCK_TIMEOUT};

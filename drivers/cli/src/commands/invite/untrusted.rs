@@ -9,7 +9,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use tidings_common::StateFile;
+use tidings_store::StateFile;
 
 use super::host::{draft_station, endpoint, refuse};
 use super::member::Member;

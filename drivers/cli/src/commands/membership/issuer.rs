@@ -16,7 +16,7 @@ use tidings::grant::Grant;
 use tidings::internal::issuer::{self as rules, Listed, Refusal};
 use tidings::record::{Record, key_id};
 use tidings::{KeyId, NodeId, RealmId};
-use tidings_common::StateFile;
+use tidings_store::StateFile;
 
 use super::list::{Contents, List, Owner, Stamp, unusable};
 use super::now;

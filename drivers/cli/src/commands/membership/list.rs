@@ -17,7 +17,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use tidings::KeyId;
 use tidings::internal::issuer::{self as rules, Issued, Listed};
 use tidings::record::Subject;
-use tidings_common::{StateFile, StateFileError};
+use tidings_store::{StateFile, StateFileError};
 
 pub(super) use self::contents::{Contents, Owner, unusable};
 use crate::files::textfile;

@@ -11,7 +11,7 @@ use std::time::Instant;
 use serde::{Deserialize, Serialize};
 use tidings::store::KeptRealm;
 use tidings::{LinkId, PeerStatus, StationLimits, StationLink};
-use tidings_common::RecordStoreHealth;
+use tidings_store::RecordStoreHealth;
 use tidings_tokio::{LimitReached, StationServer};
 
 use super::users::{self, User};

@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use tidings::RealmId;
-use tidings_common::internal::logs::log_file;
+use tidings_store::internal::logs::log_file;
 
 use crate::settings::backbone::BackboneSettings;
 use crate::settings::keep::KeepSettings;

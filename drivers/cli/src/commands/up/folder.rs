@@ -12,7 +12,7 @@ use std::{fmt, fs};
 
 use tidings::NodeId;
 use tidings_common::files::NodeConfig;
-use tidings_common::{StateFile, StateFileError};
+use tidings_store::{StateFile, StateFileError};
 
 use crate::commands::membership::{Issuer, Terms};
 use crate::files::textfile;

@@ -8,8 +8,8 @@ use std::fs;
 use std::path::Path;
 
 use tidings::RealmId;
-use tidings_common::internal::RECORDS_FILE;
-use tidings_common::internal::backups::{backup_date, mark_lost_log};
+use tidings_store::internal::RECORDS_FILE;
+use tidings_store::internal::backups::{backup_date, mark_lost_log};
 
 use super::folder::Folder;
 use crate::settings::keep::KeepSettings;

@@ -12,7 +12,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use tidings::record::Statement;
-use tidings_common::{StateFile, StateFileError, StateFileLock, secrets};
+use tidings_common::secrets;
+use tidings_store::{StateFile, StateFileError, StateFileLock};
 use tidings_tokio::RemovedFile;
 
 use super::folder::{Folder, Realm, unwritable, write};

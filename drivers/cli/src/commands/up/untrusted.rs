@@ -36,7 +36,7 @@ impl Untrusted {
             Ok(files) => files.flatten(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             Err(error) => {
-                let why = tidings_common::open_files::describe(&error, "check its permissions");
+                let why = tidings_store::open_files::describe(&error, "check its permissions");
                 return Err(Failure::usage(format!(
                     "cannot read {}: {why}",
                     marks.display()

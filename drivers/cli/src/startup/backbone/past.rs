@@ -13,9 +13,9 @@ use std::path::Path;
 
 use tidings::store::Contents;
 use tidings::{RealmId, WallMs};
-use tidings_common::internal::logs::{log_file, values_beyond_log};
-use tidings_common::{LogStore, StateFile};
 use tidings_nats::internal::{Bookmark, Lack, LocalLog, Past, RealmPast};
+use tidings_store::internal::logs::{log_file, values_beyond_log};
+use tidings_store::{LogStore, StateFile};
 
 use crate::commands::data::lacks;
 use crate::files::textfile;

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use serde_json::Value;
 use tidings::RealmId;
-use tidings_common::LogStore;
 use tidings_faults::pipeline::reserve_port;
 use tidings_mio::Node;
+use tidings_store::LogStore;
 
 use crate::daily_use::site::{Site, is_available};
 

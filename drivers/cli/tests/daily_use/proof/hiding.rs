@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tidings::store::{Commit, Entry, Event, Read, Request};
 use tidings::{RealmId, WallMs, topic};
-use tidings_common::LogStore;
+use tidings_store::LogStore;
 
 use super::{READ, REPLAY, Realm, notices};
 use crate::backbone::nats::{Nats, log_stream};

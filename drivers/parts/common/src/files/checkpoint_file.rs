@@ -12,8 +12,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use tidings::internal::{Bulk, unwrap_position};
 use tidings::{RealmId, Subscribe};
-
-use crate::files::state_file::{StateFile, StateFileError, StateFileLock};
+use tidings_store::{StateFile, StateFileError, StateFileLock};
 
 const FORM: &str = "tidings-positions-v1";
 /// Enough for the default number of sequences with the longest topics, or for a million usual ones.
@@ -158,7 +157,7 @@ fn text_parts(realm: RealmId, filter: &str, checkpoint: &[u8]) -> impl Iterator<
 fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, CheckpointFileError> {
     let invalid = |why: String| cannot_resume(path, &why, None);
     let unreadable = |error: std::io::Error| {
-        let why = crate::open_files::describe(&error, "check the path and its permissions");
+        let why = tidings_store::open_files::describe(&error, "check the path and its permissions");
         cannot_resume(path, &why, Some(error.kind()))
     };
     let file = match File::open(path) {

@@ -16,8 +16,9 @@ use std::time::Duration;
 pub use tidings::internal::node::epochs::BLOCK;
 use tidings::internal::node::epochs::{self, LIMIT};
 use tidings::{Publish, Refusal, Refused, WallMs};
+use tidings_store::{StateFile, StateFileError};
 
-use crate::{Clock, StateFile, StateFileError};
+use crate::Clock;
 
 /// Microseconds reserved for a client that takes each epoch from its clock, and not from a block.
 const AHEAD: u64 = 10_000_000;
@@ -144,7 +145,7 @@ impl EpochFile {
                 .open(path)
                 .map_err(|error| match error.kind() {
                     io::ErrorKind::AlreadyExists => EpochFileError::Exists,
-                    _ if crate::open_files::is_at_limit(&error) => {
+                    _ if tidings_store::open_files::is_at_limit(&error) => {
                         EpochFileError::Replace(error.into())
                     }
                     kind => EpochFileError::Io(kind),

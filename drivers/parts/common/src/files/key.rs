@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tidings::crypto::SecretKey;
+use tidings_store::{StateFile, StateFileError};
 use zeroize::Zeroizing;
 
 use crate::formats::FileError;
 use crate::formats::secret::{hex, random_seed, read_secret, unhex, write_new};
-use crate::{EpochFile, EpochFileError, StateFile, StateFileError};
+use crate::{EpochFile, EpochFileError};
 
 const HEAD: &str = "tidings-key-v1 ed25519 ";
 const MAX_BYTES: u64 = 256;

@@ -7,11 +7,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
+use tidings_store::{StateFile, StateFileLock};
 use zeroize::Zeroizing;
 
 use crate::formats::FileError;
 use crate::formats::secret::{hex, read_secret, replace};
-use crate::{StateFile, StateFileLock};
 
 const NAME: &str = "periods.keys";
 const HEAD: &str = "tidings-periods-v1";

@@ -11,9 +11,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use tidings::{ConfigError, NodeId};
+use tidings_store::{StateFile, StateFileError};
 use tidings_text::{Reader, line_without_mark};
-
-use crate::{StateFile, StateFileError};
 
 /// The first line. It also keeps an emptied file from restoring every node.
 const HEADER: &str = "tidings-removed-v1";
@@ -97,10 +96,12 @@ impl RemovedFile {
                 let mut text = Reader::new(file).take(MAX_BYTES as u64 + 1);
                 text.read_to_end(&mut bytes)
             })
-            .map_err(|error| match crate::open_files::is_at_limit(&error) {
-                true => DistributorError::Write(error.into()),
-                false => DistributorError::Read(error.kind()),
-            })?;
+            .map_err(
+                |error| match tidings_store::open_files::is_at_limit(&error) {
+                    true => DistributorError::Write(error.into()),
+                    false => DistributorError::Read(error.kind()),
+                },
+            )?;
         within_limit(bytes)
     }
 }

@@ -31,11 +31,11 @@ use std::time::{Duration, UNIX_EPOCH};
 use sha2::{Digest, Sha256};
 use tidings::WallMs;
 use tidings::distributor::DistributorSecret;
+use tidings_store::{StateFile, StateFileError, StateFileLock};
 use zeroize::Zeroizing;
 
 use crate::formats::secret::{hex, random_seed, read_secret, replace, unhex};
 use crate::formats::{FileError, parse, textfile, times};
-use crate::{StateFile, StateFileError, StateFileLock};
 
 const HEAD: &str = "tidings-secret-v1";
 const MAX_BYTES: u64 = 256 << 10;

@@ -7,10 +7,11 @@
 use std::path::Path;
 
 use tidings::{NodeId, RealmId, Sources, topic};
+use tidings_store::StateFile;
 
+use crate::StaticResolver;
 use crate::formats::tomlfile::{self, Context, Section, quoted};
 use crate::formats::{FileError, parse, realm, textfile};
-use crate::{StateFile, StaticResolver};
 
 const MAX_BYTES: u64 = 1 << 20;
 

@@ -34,9 +34,9 @@ use tidings::code::SealPolicy;
 use tidings::crypto::{Profile, Subkey};
 use tidings::record::{Record, RecordKey};
 use tidings::{NodeId, RealmId, WallMs};
+use tidings_store::StateFile;
 use zeroize::Zeroizing;
 
-use crate::StateFile;
 use crate::formats::FileError;
 use crate::formats::secret::{hex, read_secret, replace, unhex};
 use crate::node::shared_keys::covers;

@@ -31,6 +31,14 @@ impl FileError {
     }
 }
 
+#[cfg(feature = "outbox")]
+#[doc(hidden)]
+impl From<tidings_store::outbox_store::OutboxError> for FileError {
+    fn from(error: tidings_store::outbox_store::OutboxError) -> Self {
+        Self::new(error.message).caused_by(error.io_kind)
+    }
+}
+
 impl fmt::Display for FileError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)

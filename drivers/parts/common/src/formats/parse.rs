@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use tidings::{KeyId, NodeId, topic};
-use tidings_text::{DurationError, parse_duration};
+use tidings_text::{DurationError, grouped, parse_duration};
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
@@ -50,19 +50,6 @@ pub fn count(text: &str) -> Result<u64, String> {
     ungrouped(text)
         .parse()
         .map_err(|_| "write a whole number, such as 10000 or 10,000".to_owned())
-}
-
-/// `1461` as `1,461`.
-pub fn grouped(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::with_capacity(digits.len() + digits.len() / 3);
-    for (n, digit) in digits.chars().enumerate() {
-        if n > 0 && (digits.len() - n).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
 }
 
 /// A [`grouped`] number with its noun, such as `1 fact` or `1,200 facts`.

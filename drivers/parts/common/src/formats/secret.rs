@@ -22,7 +22,7 @@ pub(crate) fn write_new(file: &Path, kind: &str, text: &str) -> Result<(), FileE
             "cannot write {kind} file {shown}: it exists, and a key is never overwritten. choose another name"
         )),
         _ => {
-            let why = crate::open_files::describe(&error, "choose another place");
+            let why = tidings_store::open_files::describe(&error, "choose another place");
             FileError::new(format!("cannot write {kind} file {shown}: {why}"))
         }
     }.caused_by(error.kind()))?;
@@ -51,7 +51,7 @@ pub(crate) fn replace(
         std::fs::File::open(file.with_file_name("."))?.sync_all()?;
         Ok(())
     };
-    rename().map_err(|error: crate::StateFileError| {
+    rename().map_err(|error: tidings_store::StateFileError| {
         FileError::new(format!("cannot use {}: {error}", file.display())).caused_by(error.io_kind())
     })
 }

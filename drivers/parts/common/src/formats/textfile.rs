@@ -4,9 +4,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use tidings_text::grouped;
 use zeroize::Zeroizing;
-
-use super::parse::grouped;
 
 /// Reads a text file of at most `limit` bytes. The message of an `InvalidData` error includes the
 /// next step. The file may hold a secret, so all buffers are wiped when dropped.
@@ -37,6 +36,6 @@ fn invalid(message: String) -> io::Error {
 pub fn describe(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::InvalidData => error.to_string(),
-        _ => crate::open_files::describe(error, "check the path and its permissions"),
+        _ => tidings_store::open_files::describe(error, "check the path and its permissions"),
     }
 }

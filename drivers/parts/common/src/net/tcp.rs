@@ -6,8 +6,9 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use socket2::{Domain, SockRef, Socket, Type};
+use tidings_store::open_files;
 
-use crate::{StartError, open_files, timeouts};
+use crate::{StartError, timeouts};
 
 /// The number of connections that the kernel queues until they are accepted.
 const BACKLOG: i32 = 1024;

@@ -5,7 +5,7 @@
 //! started on it and stored x on `demo/b`.
 
 use tidings::WallMs;
-use tidings_common::internal::backups::backup_date;
+use tidings_store::internal::backups::backup_date;
 
 use super::Kept;
 use crate::daily_use::site::Site;

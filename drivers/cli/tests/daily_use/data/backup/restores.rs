@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 
 use tidings::WallMs;
 use tidings_common::formats::times::utc;
-use tidings_common::internal::backups::backup_date;
+use tidings_store::internal::backups::backup_date;
 
 use super::{Kept, filled};
 use crate::common::wait_until;

@@ -11,10 +11,11 @@ use std::time::Duration;
 
 use tidings::Client;
 use tidings::distributor::{DistributorConfig, KeySnapshot};
+use tidings_store::StateFile;
 
 use super::{Distributor, DistributorError};
 use crate::files::KeyStore;
-use crate::{ClientRef, RemovedFile, StateFile};
+use crate::{ClientRef, RemovedFile};
 
 /// How long a start waits for a distributor that has just stopped, and may still be writing.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(2);

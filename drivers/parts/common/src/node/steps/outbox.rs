@@ -27,6 +27,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tidings::{NodeId, Publish, Refusal, outbox};
+use tidings_store::outbox_store::{Appended, Cause, Entry, Folder, Listing, OutboxStore};
 
 use self::files::Files;
 pub use self::files::{after_fork, before_fork};
@@ -37,9 +38,8 @@ use super::check_keys;
 use super::{Log, Subject, lock};
 use crate::files::FileError;
 use crate::simulation::TimeSource;
-use crate::store::outbox_store::{Appended, Cause, Entry, Folder, Listing, OutboxStore};
-pub use crate::store::outbox_store::{Listed, Status, StoredFact, TopicStatus};
 use crate::{ClientRef, EpochFile, NodeError};
+pub use tidings_store::outbox_store::{Listed, Status, StoredFact, TopicStatus};
 
 /// How long a fact waits for the write lock. Only a stopped process holds it for that long.
 const LOCK_PATIENCE: Duration = Duration::from_secs(30);
@@ -217,7 +217,7 @@ impl Outbox {
     }
 
     fn error(&self, cause: &Cause) -> NodeError {
-        self.shared.files.folder().error(cause).into()
+        FileError::from(self.shared.files.folder().error(cause)).into()
     }
 }
 

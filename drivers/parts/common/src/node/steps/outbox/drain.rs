@@ -17,6 +17,7 @@ use std::time::Duration;
 use tidings::internal::Progress;
 use tidings::outbox::QueueId;
 use tidings::{Client, Instant, Refusal};
+use tidings_store::outbox_store::Cause;
 
 use super::Outbox;
 use super::host::Host;
@@ -24,7 +25,6 @@ use crate::NodeError;
 use crate::formats::parse::counted;
 use crate::node::steps::Subject;
 use crate::node::steps::wait::{self, Chosen, DrainLimit};
-use crate::store::outbox_store::Cause;
 
 /// Another process may be the one that sends, so the store is read at least this often.
 const LOOK_EVERY: Duration = Duration::from_millis(50);

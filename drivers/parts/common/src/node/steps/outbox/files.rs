@@ -18,10 +18,10 @@ use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockEr
 use std::time::Duration;
 
 use tidings::NodeId;
+use tidings_store::outbox_store::{Cause, Folder, Locks, OutboxStore, Totals};
 
 use crate::files::FileError;
 use crate::node::steps::lock;
-use crate::store::outbox_store::{Cause, Folder, Locks, OutboxStore, Totals};
 
 /// How long a caller's thread blocks for the write lock, before its step waits instead.
 const CALLER_PATIENCE: Duration = Duration::from_millis(50);
@@ -93,7 +93,7 @@ impl Files {
         let (files, ..) = Self::open(folder, None)?;
         let result = files.with_worker(call);
         files.close();
-        result.map_err(|cause| files.folder.error(&cause))
+        result.map_err(|cause| files.folder.error(&cause).into())
     }
 
     /// See [`Folder::peek`].

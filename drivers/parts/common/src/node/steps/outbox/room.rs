@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use tidings::outbox::Row;
 use tidings::{Instant, Now};
-
-use crate::store::outbox_store::{Cause, OutboxStore, Throttle};
+use tidings_store::outbox_store::{Cause, OutboxStore, Throttle};
 
 /// The two clocks may differ by this many milliseconds between two readings without a step.
 const TOLERANCE_MS: u64 = 1_000;

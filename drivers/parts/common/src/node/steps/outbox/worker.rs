@@ -23,15 +23,16 @@ use std::time::Duration;
 use tidings::Instant;
 use tidings::internal::{Progress, plus_round_trips};
 use tidings::outbox::{self, Answer, Commit, QueueId, Request, Sender};
+use tidings_store::outbox_store::{Cause, OutboxStore, Throttle};
 
 use super::host::Access;
 use super::shared::Shared;
+use crate::files::FileError;
 use crate::formats::parse::counted;
 use crate::node::error::link_failure;
 use crate::node::line::Unpark;
 use crate::node::steps::{Log, STALLED, Subject, TICK};
 use crate::simulation::{TimeSource, Turns};
-use crate::store::outbox_store::{Cause, OutboxStore, Throttle};
 use crate::{ClientRef, Hosted, NodeError, links_up};
 
 /// A fact that nobody waits for is synced at the first tick after this time.
@@ -414,7 +415,7 @@ impl Worker {
         match &result {
             Ok(()) => state.synced = appended,
             Err(cause) => {
-                let error = self.shared.files.folder().error(cause);
+                let error = FileError::from(self.shared.files.folder().error(cause));
                 state.failed_syncs += 1;
                 state.last_sync_error = Some(error);
                 state
@@ -441,7 +442,7 @@ impl Worker {
     }
 
     fn report(&self, cause: &Cause) {
-        let error = self.shared.files.folder().error(cause);
+        let error = FileError::from(self.shared.files.folder().error(cause));
         if self.failures.allows() {
             self.log.warn(Subject::Outbox, format_args!("{error}"));
         }
