@@ -31,16 +31,16 @@ mod files;
 
 use std::sync::mpsc::channel;
 
-use tidings::keyring::PULL_PATIENCE;
-use tidings::{Answer, Now, Question};
-pub use tidings_tls::endpoint::{
+pub use tidings::endpoint::{
     Address, Endpoint, Error, Reservation, Settings, Step, Store, Submission,
 };
-use tidings_tls::internal::{Resolve, resolve_with};
+use tidings::internal::endpoint::{Resolve, resolve_with};
+use tidings::keyring::PULL_PATIENCE;
+use tidings::{Answer, Now, Question};
 
 pub use self::files::Files;
 use crate::files::{FileError, NodeConfig};
-pub use crate::net::dial_failure::dial_failure;
+pub use crate::net::io_failure::dial_failure;
 #[cfg(feature = "outbox")]
 pub use crate::node::outbox::inline::Outbox;
 use crate::node::{Context, Subject};
@@ -86,7 +86,6 @@ pub fn renew(node: &mut Endpoint, target: impl Into<Target>, now: Now) -> Result
 /// Also returns what an outbox needs.
 pub(crate) fn start(target: Target, now: Now) -> Result<(Endpoint, Files, Context), NodeError> {
     let (context, mut node) = target.settings()?.split_context();
-    node.refuse_connector()?;
     (node.context.grant, node.context.realm) = (context.grant.clone(), context.realm);
     let (epochs, resolver) = (node.take_epochs()?, Box::new(node.resolver_thread()));
     let settings = resolve_with(

@@ -7,7 +7,6 @@ use std::net::SocketAddr;
 
 use tidings::ConfigError;
 use tidings_store::open_files;
-use tidings_tls::ConfigFault;
 
 use crate::EpochFileError;
 

@@ -13,9 +13,9 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
 use tidings::code::{DiagnosticCode, EndReason};
+use tidings::tls::TlsFault;
 use tidings::{Item, Notice, OnFull, RealmId, Sources, StationLimits, Subscribe};
 use tidings_common::{Handlers, NodeError, StationSettings, generate_key};
-use tidings_tls::TlsFault;
 
 use super::extended_driver::ExtendedDriver;
 use crate::kit::{Kit, TIMEOUT, host, key, number, numbered, open, until};
@@ -128,7 +128,7 @@ pub fn a_plain_node_recognises_a_tls_station<D: ExtendedDriver>(driver: &D) {
     until("the alert is counted", || {
         D::tls_faults(&node).of(TlsFault::TlsRequired) > 0
     });
-    let error = NodeError::unreachable(&D::node_status(&node), D::tls_faults(&node));
+    let error = D::unreachable(&node);
     assert!(error.to_string().contains("speaks TLS"), "{error}");
 }
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 use tidings::code::EndReason;
 use tidings::crypto::SecretKey;
 use tidings::diagnostic::Diagnostic;
+use tidings::tls::TlsFaults;
 use tidings::{ClientStatus, NodeId, Subscribe, SubscriptionStatus};
 use tidings_common::{Handlers, NodeError};
-use tidings_tls::TlsFaults;
 
 use crate::Driver;
 
@@ -44,6 +44,9 @@ pub trait ExtendedDriver: Driver<Node: Clone + Send + Sync> {
 
     /// Calls `Node::tls_faults`.
     fn tls_faults(node: &Self::Node) -> TlsFaults;
+
+    /// Calls `NodeError::unreachable` for the node.
+    fn unreachable(node: &Self::Node) -> NodeError;
 
     /// Calls `Subscription::status`, and panics if there is none.
     fn subscription_status(subscription: &Self::Subscription) -> SubscriptionStatus;
