@@ -6,6 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use tidings::ConfigError;
+use tidings::tls::ConfigFault;
 use tidings_store::open_files;
 
 use crate::EpochFileError;
