@@ -146,6 +146,7 @@ def libraries() -> dict[str, Metadata]:
     return {
         each["name"]: each
         for each in json.loads(metadata)["packages"]
+        if each["name"] != "tidings-cli"  # its library has no public interface
         if each["publish"] != [] and any("lib" in target["kind"] for target in each["targets"])
     }
 

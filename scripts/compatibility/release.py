@@ -131,7 +131,8 @@ def current_crates() -> dict[str, Path]:
 def write_examples(crate: Metadata, current: dict[str, Path]) -> None:
     """Writes a package that has a crate's examples as its tests, and uses the current crates."""
     name = f"released-{crate['name']}"
-    itself = {"name": crate["name"], "features": list(crate["features"])}
+    moved = steps.MOVED_FEATURES.get(crate["name"], [])
+    itself = {"name": crate["name"], "features": [it for it in crate["features"] if it not in moved]}
     dependencies = [
         each | {"path": current.get(each["name"])}
         for each in [*crate["dependencies"], itself]

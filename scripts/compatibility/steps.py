@@ -46,6 +46,8 @@ BROKEN_EXAMPLES = [
 ]
 # The crates that this version no longer has. The changelog must name each.
 REMOVED_CRATES = ["tidings-tls"]
+# The features that are now those of tidings-store. No released example needs one.
+MOVED_FEATURES = {"tidings-common": ["data", "store"]}
 
 
 def upgrade_examples(tree: Path) -> None:
