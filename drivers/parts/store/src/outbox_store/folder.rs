@@ -6,6 +6,7 @@
 //! epoch. It also compares the database with the count in `outbox.synced`, and reports missing
 //! facts as a loss. Opening fails if the database has a damaged header or belongs to another node.
 
+use std::fmt;
 use std::fs::{DirBuilder, File, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -54,6 +55,12 @@ pub struct OutboxError {
     /// Names the file, the cause and the next step.
     pub message: String,
     pub io_kind: Option<io::ErrorKind>,
+}
+
+impl fmt::Display for OutboxError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
 }
 
 impl Folder {

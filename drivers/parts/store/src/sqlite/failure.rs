@@ -18,6 +18,10 @@ use crate::{StateFileError, open_files};
     clippy::exhaustive_enums,
     reason = "only tidings-common uses it, at the same version"
 )]
+#[cfg_attr(
+    not(feature = "outbox"),
+    expect(unreachable_pub, reason = "only an outbox exports it")
+)]
 pub enum Cause {
     Damaged(String),
     Foreign,
@@ -29,6 +33,10 @@ pub enum Cause {
     Full(String),
     TooManyOpenFiles,
     /// Any other failure. SQLite's own errors have no kind.
+    #[cfg_attr(
+        not(feature = "outbox"),
+        expect(dead_code, reason = "only an outbox reads the kind")
+    )]
     Io(String, Option<ErrorKind>),
 }
 

@@ -328,10 +328,18 @@ pub(crate) fn take_topic<'a>(body: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 /// Limits how often a warning is logged.
 #[derive(Debug, Default)]
+#[cfg_attr(
+    not(feature = "outbox"),
+    expect(unreachable_pub, reason = "only an outbox exports it")
+)]
 pub struct Throttle(Cell<Option<Instant>>);
 
 impl Throttle {
     #[doc(hidden)]
+    #[cfg_attr(
+        not(feature = "outbox"),
+        expect(unreachable_pub, reason = "only an outbox exports it")
+    )]
     pub fn allows(&self) -> bool {
         let is_due = self
             .0
