@@ -1,3 +1,4 @@
+use std::collections::VecDeque;
 use std::io::{self, Read};
 
 use super::*;
@@ -19,20 +20,21 @@ fn saved(text: &str) -> [Vec<u8>; 4] {
     ]
 }
 
-/// Returns one piece for each read, and fails if it is read again after the last one.
-struct Pieces<I>(I);
+/// Returns at most one piece for each read, and fails if it is read again after the last one.
+struct Pieces<'a>(VecDeque<&'a [u8]>);
 
-impl<'a, I: Iterator<Item = &'a [u8]>> Read for Pieces<I> {
+impl Read for Pieces<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let piece = self.0.next().expect("this read would block");
-        buffer[..piece.len()].copy_from_slice(piece);
-        Ok(piece.len())
+        let piece = self.0.front_mut().expect("this read would block");
+        let length = piece.read(buffer)?;
+        self.0.pop_front_if(|piece| piece.is_empty());
+        Ok(length)
     }
 }
 
 fn stream(bytes: &[u8], piece: usize) -> (Vec<u8>, io::Result<usize>) {
     let (mut text, pieces) = (Vec::new(), bytes.chunks(piece).chain([&[][..]]));
-    let result = Reader::new(Pieces(pieces)).read_to_end(&mut text);
+    let result = Reader::new(Pieces(pieces.collect())).read_to_end(&mut text);
     (text, result)
 }
 
@@ -80,7 +82,7 @@ fn a_stream_passes_malformed_utf8_on_and_ends_at_malformed_utf16() {
 #[test]
 fn a_short_first_line_does_not_wait_for_more_input() {
     for line in ["\n", "1\n"] {
-        let mut reader = Reader::new(Pieces([line.as_bytes()].into_iter()));
+        let mut reader = Reader::new(Pieces([line.as_bytes()].into()));
         assert_eq!(reader.read(&mut [0; 8]).unwrap(), line.len());
     }
 }
