@@ -132,7 +132,8 @@ def write_examples(crate: Metadata, current: dict[str, Path]) -> None:
     """Writes a package that has a crate's examples as its tests, and uses the current crates."""
     name = f"released-{crate['name']}"
     moved = steps.MOVED_FEATURES.get(crate["name"], [])
-    itself = {"name": crate["name"], "features": [it for it in crate["features"] if it not in moved]}
+    features = [each for each in crate["features"] if each not in moved]
+    itself = {"name": crate["name"], "features": features}
     dependencies = [
         each | {"path": current.get(each["name"])}
         for each in [*crate["dependencies"], itself]

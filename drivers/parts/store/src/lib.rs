@@ -4,8 +4,8 @@
 //! The core decides what to store, and this crate does the blocking I/O for it. The tokio and mio
 //! drivers re-export the stores that they can run.
 
-// `log_store` and `outbox_store` share the checksummed tables of `sqlite`, while `record_store` uses
-// redb. `store_threads` runs the logs beside a station. `data` backs up and checks a station's
+// `log_store` and `outbox_store` share the checksummed tables of `sqlite`, while `record_store`
+// uses redb. `store_threads` runs the logs beside a station. `data` backs up and checks a station's
 // folder, and asks a running station for its copies through `handover`.
 #[cfg(feature = "data")]
 pub mod data;

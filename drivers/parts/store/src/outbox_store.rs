@@ -15,17 +15,17 @@
 //! | File in the folder | Purpose |
 //! |---|---|
 //! | `outbox.sqlite` | The database, with a write-ahead log and the `application_id` `tdgo`. |
-//! | `outbox.journal` | The facts of a burst that may not be committed. See [`journal`]. |
+//! | `outbox.journal` | The facts of a burst that may not be committed. See `journal`. |
 //! | `outbox.spare` | Reserves disk space for draining, and holds no data. |
 //! | `outbox.synced` | The last count of stored facts that was synced, and its CRC-32. |
 //! | `open.lock` | Each process that has the outbox open holds a shared lock on it. |
 //! | `active.lock` | So does each node until it begins to close. The last closes the tallies. |
 //! | `send.lock` | The sending process holds the exclusive lock on it. |
 //!
-//! Tables, checksums, integers and texts are as in a [log](super::log_store).
+//! Tables, checksums, integers and texts are as in a log, which `log_store` describes.
 //!
 //! - `queues` (tag 1) has the totals under key 0, and the queue of each topic under the keys from 1
-//!   on. They are [`Totals`] and [`QueueRow`], in the order of their fields.
+//!   on. They are [`Totals`] and `QueueRow`, in the order of their fields.
 //! - `busy` (tag 2) has one row, under key 0. It has a bit for each queue with waiting facts,
 //!   lowest bit first.
 //! - `names` (tag 3) has the id of a topic's queue (4 bytes). The key is the first 63 bits of the
@@ -80,8 +80,6 @@ pub use self::folder::{Folder, Locks, Opened, OutboxError};
 pub use self::inspect::{Status, TopicStatus};
 pub use self::journal::Entry;
 use self::journal::Journal;
-#[cfg(doc)]
-use self::layout::QueueRow;
 pub use self::layout::Totals;
 pub use self::listing::Listing;
 pub use self::listing::{Listed, StoredFact};
