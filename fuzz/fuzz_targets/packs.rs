@@ -26,28 +26,26 @@ mod tables {
 }
 
 /// Stands in for the module of this name, which needs SQLite.
-mod store {
-    pub mod sqlite {
-        pub mod rows {
-            pub struct Write(pub u64, pub Vec<u8>);
+mod sqlite {
+    pub mod rows {
+        pub struct Write(pub u64, pub Vec<u8>);
 
-            impl Write {
-                pub fn put((): (), key: u64, fill: impl FnOnce(&mut Vec<u8>)) -> Self {
-                    let mut body = Vec::new();
-                    fill(&mut body);
-                    Self(key, body)
-                }
+        impl Write {
+            pub fn put((): (), key: u64, fill: impl FnOnce(&mut Vec<u8>)) -> Self {
+                let mut body = Vec::new();
+                fill(&mut body);
+                Self(key, body)
             }
+        }
 
-            pub fn put_topic(body: &mut Vec<u8>, topic: &str) {
-                body.extend((topic.len() as u16).to_be_bytes());
-                body.extend(topic.as_bytes());
-            }
+        pub fn put_topic(body: &mut Vec<u8>, topic: &str) {
+            body.extend((topic.len() as u16).to_be_bytes());
+            body.extend(topic.as_bytes());
+        }
 
-            pub fn take_topic<'a>(body: &mut &'a [u8]) -> Option<&'a [u8]> {
-                let length = u16::from_be_bytes(body.split_off(..2)?.try_into().ok()?);
-                body.split_off(..usize::from(length))
-            }
+        pub fn take_topic<'a>(body: &mut &'a [u8]) -> Option<&'a [u8]> {
+            let length = u16::from_be_bytes(body.split_off(..2)?.try_into().ok()?);
+            body.split_off(..usize::from(length))
         }
     }
 }
@@ -81,7 +79,7 @@ fn round_trip(script: &[u8]) {
     let steps = script.as_chunks().0.iter().take(300).zip(1..);
     let entries = Vec::from_iter(steps.map(|(step, number)| (entry(number, *step), None)));
     let mut rest = &entries[..];
-    for store::sqlite::rows::Write(key, row) in packing::pack(&entries).0 {
+    for sqlite::rows::Write(key, row) in packing::pack(&entries).0 {
         let count = (key - rest[0].0.number) as usize + 1;
         let members = rest.split_off(..count).expect("a row ends at an entry");
         for members in [members, &members[count / 2..]] {
