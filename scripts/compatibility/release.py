@@ -133,7 +133,8 @@ def current_crates() -> dict[str, Path]:
 def write_examples(crate: Metadata, current: dict[str, Path]) -> None:
     """Writes a package that has a crate's examples as its tests, and uses the current crates."""
     name = f"released-{crate['name']}"
-    features = [each for each in crate["features"] if each not in TOOL_FEATURES]
+    gone = {*TOOL_FEATURES, *steps.MOVED_FEATURES.get(crate["name"], [])}
+    features = [each for each in crate["features"] if each not in gone]
     itself = {"name": crate["name"], "features": features}
     dependencies = [
         each | {"path": current.get(each["name"])}

@@ -7,8 +7,9 @@ use std::net::SocketAddr;
 
 use tidings::ConfigError;
 use tidings::tls::ConfigFault;
+use tidings_store::open_files;
 
-use crate::{EpochFileError, open_files};
+use crate::EpochFileError;
 
 /// Why a node or a station did not start. Nothing was left running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,9 +13,10 @@ use tidings::{
     Answer, AskId, Client, DialFailure, GroupId, LinkId, LinkState, NodeId, Now, Station,
     StationRef, Subscribe,
 };
+use tidings_store::StoreThreads;
 
 use crate::random::{fresh_bytes, top_up};
-use crate::{StoreThreads, timeouts};
+use crate::timeouts;
 
 /// A state machine that a driver can run.
 pub trait Hosted: Machine {

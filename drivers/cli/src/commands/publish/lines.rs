@@ -1,14 +1,14 @@
 //! Splits the input of `tidings pub` into lines, and numbers them so that an error can name its
 //! line.
 
-use crate::files::textfile::without_bom;
+use tidings_text::line_without_mark;
 
 /// The longest line, JSON value or raw input, in bytes. No frame can be this long.
 pub(super) const MAX_BYTES: usize = 16 << 20;
 
 /// One line, without its byte order mark and its `\n` or `\r\n`.
 #[derive(Debug)]
-pub(super) struct Line {
+pub(crate) struct Line {
     /// Counted from 1.
     pub(super) number: u64,
     /// `None` if the line exceeds [`MAX_BYTES`].
@@ -17,7 +17,7 @@ pub(super) struct Line {
 
 /// Holds the incomplete line between two reads.
 #[derive(Debug, Default)]
-pub(super) struct LineSplitter {
+pub(crate) struct LineSplitter {
     partial: Vec<u8>,
     number: u64,
     /// Whether the rest of an overlong line is being discarded.
@@ -26,7 +26,7 @@ pub(super) struct LineSplitter {
 
 impl LineSplitter {
     /// Returns the lines that `chunk` completes. An empty chunk marks the end of the input.
-    pub(super) fn feed(&mut self, chunk: &[u8]) -> Vec<Line> {
+    pub(crate) fn feed(&mut self, chunk: &[u8]) -> Vec<Line> {
         let mut lines = Vec::new();
         for piece in chunk.split_inclusive(|byte| *byte == b'\n') {
             let complete = piece.ends_with(b"\n");
@@ -39,14 +39,14 @@ impl LineSplitter {
             }
             self.discarding &= !complete;
         }
-        if chunk.is_empty() && !without_bom(&self.partial).is_empty() {
+        if chunk.is_empty() && !line_without_mark(&self.partial).is_empty() {
             lines.push(self.end_line());
         }
         lines
     }
 
     fn end_line(&mut self) -> Line {
-        let line = without_bom(&self.partial);
+        let line = line_without_mark(&self.partial);
         let line = line.strip_suffix(b"\n").unwrap_or(line);
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         let bytes = (!self.discarding).then(|| line.to_vec());

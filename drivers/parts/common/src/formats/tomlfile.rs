@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use strsim::osa_distance;
 use toml::de::{DeTable, DeValue};
+use toml_writer::{ToTomlValue, TomlStringBuilder};
 
 use super::{FileError, parse, textfile};
 use crate::secrets;
@@ -79,17 +80,7 @@ pub fn config_error(file: &Path, faults: &[Fault]) -> FileError {
 
 /// Quotes a TOML string.
 pub fn quoted(text: &str) -> String {
-    let mut quoted = String::with_capacity(text.len() + 2);
-    quoted.push('"');
-    for c in text.chars() {
-        match c {
-            '"' | '\\' => quoted.extend(['\\', c]),
-            c if c.is_control() => quoted += &format!("\\u{:04X}", u32::from(c)),
-            c => quoted.push(c),
-        }
-    }
-    quoted.push('"');
-    quoted
+    TomlStringBuilder::new(text).as_basic().to_toml_value()
 }
 
 /// Parses `text` and passes its top-level table to `read`. Returns all errors, sorted by line.
@@ -100,9 +91,19 @@ pub fn parse<T>(
 ) -> Result<T, Vec<Fault>> {
     let mut context = Context::new(file, text);
     let (table, errors) = DeTable::parse_recoverable(text);
+    // Text that was copied from a page can have this space, which looks like an ordinary one.
+    let odd_spaces = text.match_indices('\u{a0}');
+    let lines_with_odd_space = Vec::from_iter(odd_spaces.map(|(at, _)| context.line(at)));
     for error in errors {
         let line = error.span().map_or(0, |span| context.line(span.start));
-        context.report_at(line, "", error.message());
+        let what = match lines_with_odd_space.binary_search(&line) {
+            Ok(_) => format!(
+                "{}. the line has a no-break space, so type it again",
+                error.message()
+            ),
+            Err(_) => error.message().to_owned(),
+        };
+        context.report_at(line, "", what);
     }
     if !context.faults.is_empty() {
         return Err(context.faults);
