@@ -21,13 +21,13 @@ use libfuzzer_sys::fuzz_target;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tidings::crypto::SecretKey;
+use tidings::internal::invitation::Invitation;
 use tidings::{RealmId, Sources, Subscribe};
 use tidings_common::files::NodeConfig;
 use tidings_common::node::audit::{Audit, Options};
 use tidings_common::node::stored::{checkpoint_text, parse_checkpoint, parse_epoch, parse_key};
 use tidings_common::{StationAddress, WebSocketAddress};
 use tidings_fuzz::input::edit::Edit;
-use tidings_json::Invitation;
 
 const SECRET: &str = "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60";
 const ID: &str = "1111111111111111111111111111111111111111111111111111111111111111";
@@ -94,6 +94,10 @@ fn invitation(text: &str) -> bool {
     let config = NodeConfig::from_invitation(text).unwrap();
     let joined = id.and_then(|id| config.joined_group(id).err());
     joined.map(refused);
+    match tidings::endpoint::Settings::from_invitation(text, None) {
+        Ok(_) => assert!(id.is_some()),
+        Err(error) => _ = refused(error),
+    }
     true
 }
 

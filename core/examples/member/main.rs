@@ -1,4 +1,4 @@
-//! A member of a private realm that needs only this crate, with the feature `tls`.
+//! A member of a private realm that needs only this crate, with the features `invitation` and `tls`.
 //!
 //! `driver.rs` has its loop, `system.rs` its clocks, socket and files, and `invitation.rs` its
 //! settings. Start `tidings up team --group demo/acme --listen tls://127.0.0.1:7400`, and then run:
@@ -6,8 +6,7 @@
 //! ```sh
 //! tidings keygen device.key
 //! tidings invite team device --id "$(tidings id device.key)" --json >device.json
-//! cargo run -p tidings --features tls --example member -- \
-//!     device.key $(jq -r '.stations[0], .trust[0], .grant' device.json)
+//! cargo run -p tidings --features invitation,tls --example member -- device.json device.key
 //! ```
 
 mod driver;

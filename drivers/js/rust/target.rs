@@ -5,11 +5,11 @@
 
 use tidings::crypto::SecretKey;
 use tidings::grant::Grant;
+use tidings::internal::invitation::Invitation;
 use tidings::{NodeId, WallMs};
 use tidings_common::files::NodeConfig;
 use tidings_common::internal::settings_without_files;
 use tidings_common::{NodeError, NodeSettings, StationAddress, WebSocketAddress};
-use tidings_json::Invitation;
 use wasm_bindgen::prelude::*;
 
 use crate::errors::Failure;

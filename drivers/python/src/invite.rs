@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use pyo3::prelude::*;
 use pyo3::types::PyString;
+use tidings::internal::invitation::Invitation;
 use tidings_common::PassOptions;
 use tidings_common::formats::tomlfile;
-use tidings_common::json::Invitation;
 
 use crate::arguments;
 use crate::errors::{Failure, InvalidArgument};

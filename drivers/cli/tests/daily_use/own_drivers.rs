@@ -8,8 +8,9 @@
 mod system;
 
 use tidings::call::Call;
+use tidings::endpoint::{Settings, parse_key};
 use tidings::wire::Positions;
-use tidings::{Item, Notice, RealmId, Sources};
+use tidings::{Item, Notice, RealmId, Sources, Start, Subscribe};
 use tidings_common::endpoint::{self, Endpoint, Step};
 use tidings_common::files::NodeConfig;
 
@@ -51,10 +52,8 @@ fn payloads(reader: &Process) -> String {
 fn invite_device(site: &Site) -> (String, String) {
     let id = site.keygen("device.key");
     let invite = format!("invite team device --id {id} --json");
-    let invitation: serde_json::Value = site.start(&invite).exits(0).out().parse().unwrap();
-    let parts = ["/stations/0", "/trust/0", "/grant"];
-    let parts = parts.map(|it| invitation.pointer(it).unwrap().as_str().unwrap().trim());
-    (id, format!("device.key {}", parts.join(" ")))
+    site.write("device.json", site.start(&invite).exits(0).out());
+    (id, "device.json device.key".into())
 }
 
 #[test]
@@ -67,6 +66,40 @@ fn a_member_on_the_core_alone_sends_and_reads_sealed_facts() {
     site.start("pub demo/acme/news --config bob/node.toml -m hello")
         .exits(0);
     wait_until(|| member.out().contains(r#"Ok("hello")"#));
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_core_reads_an_invitation_with_its_key_and_a_pass_but_refuses_another_key() {
+    let (site, _up) = realm();
+    let _alice = run(&site, "member", "alice.json");
+    read_history(&site, "demo/acme/hello --count 1");
+
+    let inviter = site.start("invite team site --inviter demo/acme/** --json");
+    site.write("site.json", inviter.exits(0).out());
+    let id = site.keygen("page.key");
+    let pass = site.start(&format!("invite site.json --id {id} --read demo/acme/**"));
+    site.write("pass.json", pass.exits(0).out());
+    for (arguments, reason) in [
+        ("pass.json", "it has no key"),
+        ("pass.json bob/node.key", "for another node"),
+        ("alice.json page.key", "for another node"),
+        ("pass.json alice.json", "not a tidings key"),
+    ] {
+        run(&site, "member", arguments).exits(1).logged(reason);
+    }
+
+    let key = parse_key(&site.read("page.key")).unwrap();
+    let settings = Settings::from_invitation(&site.read("pass.json"), Some(key)).unwrap();
+    let (_, entropy) = tidings_common::generate_seeds().unwrap();
+    let mut page = Endpoint::new(settings, None, now(), entropy).unwrap();
+    let request = Subscribe::new(RealmId::of_name("demo"), "demo/acme/**", Sources::Invited);
+    page.read_with(now(), request.history(Start::Last)).unwrap();
+    read_until(
+        &mut page,
+        &mut Socket::new(),
+        |item| matches!(item, Item::Fact(fact) if fact.decode() == Ok("signed and sealed")),
+    );
 }
 
 #[test]
@@ -145,8 +178,8 @@ fn a_running_endpoint_takes_a_new_pass_but_not_the_grant_of_another_node() {
     let (mut node, _files) = endpoint::open(pass("demo/acme/weather"), now()).unwrap();
     let mut socket = Socket::new();
     let realm = node.realm_of("demo/acme").unwrap();
-    let request = tidings::Subscribe::new(realm, "demo/acme/news", Sources::Invited);
-    let request = request.history(tidings::Start::Last);
+    let request = Subscribe::new(realm, "demo/acme/news", Sources::Invited);
+    let request = request.history(Start::Last);
     node.read_with(now(), request).unwrap();
     read_until(
         &mut node,

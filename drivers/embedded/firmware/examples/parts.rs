@@ -13,3 +13,9 @@ pub fn share<'a>(
 ) -> impl Send + 'a {
     node
 }
+
+/// A device with an allocator can read its invitation.
+#[cfg(feature = "invitation")]
+pub fn invited(text: &str) -> Option<tidings::endpoint::Settings> {
+    tidings::endpoint::Settings::from_invitation(text, None).ok()
+}

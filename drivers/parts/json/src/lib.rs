@@ -65,7 +65,6 @@
 mod fact;
 #[doc(hidden)]
 pub mod internal;
-mod invitation;
 mod notice;
 mod object;
 mod payload;
@@ -73,8 +72,6 @@ mod term;
 mod verify;
 
 pub use fact::{write_fact, write_signed_fact};
-#[doc(hidden)]
-pub use invitation::Invitation;
 #[doc(hidden)]
 pub use notice::station_name;
 pub use notice::write_notice;

@@ -5,9 +5,10 @@
 //! publications.
 
 use serde_json::{Value, json};
+use tidings::internal::invitation::Invitation;
 use tidings::keyring::KeyPeriod;
 use tidings::{KeyId, RealmId, WallMs};
-use tidings_json::{GroupKeys, Invitation, Verifier};
+use tidings_json::{GroupKeys, Verifier};
 
 use crate::entry::{Fields, Result, hex, refused};
 

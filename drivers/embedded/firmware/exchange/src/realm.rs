@@ -8,7 +8,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tidings::NodeId;
 use tidings::crypto::SecretKey;
-use tidings_json::Invitation;
+use tidings::internal::invitation::Invitation;
 
 use crate::Result;
 use crate::device::check_memory;

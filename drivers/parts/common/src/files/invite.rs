@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
+use tidings::internal::invitation::Invitation;
 use tidings::pass::{PassDraft, names_presence};
 use tidings::record::Inviter;
 use tidings::{NodeId, RealmId, WallMs};
-use tidings_json::Invitation;
 
 use crate::formats::{FileError, realm};
 use crate::{Clock, secrets};

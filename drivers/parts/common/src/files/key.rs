@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tidings::crypto::SecretKey;
+use tidings::internal::invitation::{KEY_HEAD, parse_seed};
 use zeroize::Zeroizing;
 
 use crate::formats::FileError;
-use crate::formats::secret::{hex, random_seed, read_secret, unhex, write_new};
+use crate::formats::secret::{hex, random_seed, read_secret, write_new};
 use crate::{EpochFile, EpochFileError, StateFile, StateFileError};
 
-const HEAD: &str = "tidings-key-v1 ed25519 ";
 const MAX_BYTES: u64 = 256;
 /// How long to wait for another run that is creating the same epoch file.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -48,7 +48,7 @@ pub fn create_key_without_epochs(file: &Path) -> Result<SecretKey, FileError> {
 /// The content of the key file for a seed.
 #[doc(hidden)]
 pub fn key_text(seed: &[u8; 32]) -> Zeroizing<String> {
-    Zeroizing::new(format!("{HEAD}{}\n", hex(seed).as_str()))
+    Zeroizing::new(format!("{KEY_HEAD}{}\n", hex(seed).as_str()))
 }
 
 /// Loads a key from [`create_key`] or `tidings keygen`.
@@ -67,11 +67,7 @@ pub fn load_key(file: impl AsRef<Path>) -> Result<SecretKey, FileError> {
 /// # Errors
 /// The reason and the next step.
 pub fn parse_key(text: &str) -> Result<SecretKey, &'static str> {
-    let digits = text.trim().strip_prefix(HEAD);
-    let digits = digits.ok_or("it is not a tidings key. name the file keygen wrote")?;
-    let seed = unhex(digits)
-        .ok_or("its key is not 64 hex digits. the file was truncated or edited: restore it")?;
-    Ok(SecretKey::from_seed(*seed))
+    Ok(SecretKey::from_seed(*parse_seed(text)?))
 }
 
 /// The default epoch file of a key: `KEY.epoch`.

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tidings::crypto::SecretKey;
+use tidings::internal::invitation::Invitation;
 use tidings::{ClientConfig, ClientLimits, Group, KeyId, NodeId, RealmId, topic};
-use tidings_json::Invitation;
 use tidings_tls::NodeKey;
 use tidings_tls::internal::RESEND_FOR;
 

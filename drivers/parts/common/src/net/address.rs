@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::thread;
 
 use tidings::NodeId;
+use tidings::internal::address::{Fault, split, split_port, split_scheme};
 use tidings_tls::{Session, Tls, TlsFault};
 
 use crate::secrets::shown_address;
@@ -173,18 +174,7 @@ impl StationAddress {
     /// # Errors
     /// The address is malformed, or uses plain TCP beyond loopback.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
-        let address = || shown_address(text);
-        let (secure, rest) = split_scheme(text)?;
-        let secure = secure.unwrap_or_else(|| rest.contains('@'));
-        let (pin, host_port) = match rest.rsplit_once('@') {
-            None if secure => return Err(AddressError::MissingNodeId { address: address() }),
-            None => (None, rest),
-            Some((id, rest)) => match NodeId::from_hex(id) {
-                Ok(id) => (Some(id), rest),
-                Err(_) => return Err(AddressError::BadNodeId { address: address() }),
-            },
-        };
-        let (host, port) = split(text, host_port)?;
+        let (secure, pin, host, port) = split(text).map_err(|fault| refuse(text, fault))?;
         let (name, sockets) = match host.parse() {
             Ok(ip) => (None, vec![SocketAddr::new(ip, port)]),
             Err(_) if secure => (Some((host.to_owned(), port)), Vec::new()),
@@ -275,9 +265,9 @@ impl ListenAddress {
     /// The address is malformed, does not resolve, or uses plain TCP beyond loopback.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
         let address = || shown_address(text);
-        let (secure, host_port) = split_scheme(text)?;
+        let (secure, host_port) = split_scheme(text).map_err(|fault| refuse(text, fault))?;
         let secure = secure.unwrap_or(true);
-        let (host, port) = split(text, host_port)?;
+        let (host, port) = split_port(host_port).map_err(|fault| refuse(text, fault))?;
         let sockets = look_up(host, port);
         require_loopback(text, &sockets, secure)?;
         match listen_choice(&sockets) {
@@ -310,40 +300,15 @@ fn listen_choice(sockets: &[SocketAddr]) -> Option<&SocketAddr> {
         .min_by_key(|socket| !(socket.is_ipv4() && socket.ip().is_loopback()))
 }
 
-/// Returns whether the scheme is TLS, if there is a scheme, and the rest of the address.
-fn split_scheme(text: &str) -> Result<(Option<bool>, &str), AddressError> {
-    match text.trim().split_once("://") {
-        None => Ok((None, text.trim())),
-        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("tcp") => Ok((Some(false), rest)),
-        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("tls") => Ok((Some(true), rest)),
-        Some(_) => Err(AddressError::UnknownScheme {
-            address: shown_address(text),
-        }),
-    }
-}
-
-/// Returns the host, without brackets, and the port.
-fn split<'t>(text: &str, host_port: &'t str) -> Result<(&'t str, u16), AddressError> {
-    let address = || shown_address(text);
-    let host_port = host_port.strip_suffix('/').unwrap_or(host_port);
-    // The last colon of `[::1]` belongs to the address.
-    let (host, port) = match host_port.rsplit_once(':') {
-        Some((host, port)) if !port.ends_with(']') => (host, port),
-        _ => return Err(AddressError::MissingPort { address: address() }),
-    };
-    if port.is_empty() {
-        return Err(AddressError::MissingPort { address: address() });
-    }
-    let bare = host
-        .strip_prefix('[')
-        .and_then(|host| host.strip_suffix(']'));
-    let host = bare.unwrap_or(host);
-    if host.is_empty() {
-        return Err(AddressError::UnknownHost { address: address() });
-    }
-    match port.parse::<u16>() {
-        Ok(port) => Ok((host, port)),
-        Err(_) => Err(AddressError::BadPort { address: address() }),
+fn refuse(text: &str, fault: Fault) -> AddressError {
+    let address = shown_address(text);
+    match fault {
+        Fault::BadNodeId => AddressError::BadNodeId { address },
+        Fault::BadPort => AddressError::BadPort { address },
+        Fault::MissingHost => AddressError::UnknownHost { address },
+        Fault::MissingNodeId => AddressError::MissingNodeId { address },
+        Fault::MissingPort => AddressError::MissingPort { address },
+        Fault::UnknownScheme => AddressError::UnknownScheme { address },
     }
 }
 

@@ -10,7 +10,7 @@
 use std::path::{Path, PathBuf};
 
 use tidings::LinkError;
-use tidings_json::Invitation;
+use tidings::internal::invitation::Invitation;
 use tidings_tls::TlsFault;
 
 use super::grants::join_granted_group;

@@ -13,19 +13,30 @@
 //! | `key` | The text of `node.key`, which is secret. It is absent with `--id`. |
 //! | `inviter` | With `--inviter`, the filters that the member may pass on |
 //! | `pass` | With `--read`, the pass |
+//!
+//! The command and every language use this parser.
 
-use std::fmt;
+mod settings;
+
+use alloc::borrow::ToOwned;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::fmt;
 
 use serde_json::{Map, Value};
-use tidings::crypto::{Profile, SecretKey};
-use tidings::pass::Pass;
-use tidings::{KeyId, RealmId};
 use zeroize::Zeroizing;
+
+pub use self::settings::{InvitationError, parse_key};
+use crate::crypto::{Profile, SecretKey};
+use crate::pass::Pass;
+use crate::{KeyId, RealmId};
 
 /// The limit of a configuration file, which holds for an invitation in memory too.
 const MAX_BYTES: usize = 1 << 20;
 const FORMAT_FIELD: &str = "tidings_invitation";
-const KEY_HEAD: &str = "tidings-key-v1 ed25519 ";
+/// What precedes the 64 hex digits in a key file.
+pub const KEY_HEAD: &str = "tidings-key-v1 ed25519 ";
 const GRANT_HEAD: &str = "tidings-grant-v1 ";
 const PASS_HEAD: &str = "tidings-pass-v1 ";
 /// The fields that an inviter passes on. No other one may reach a holder.
@@ -91,7 +102,7 @@ impl Invitation {
         let key = |key: &Value| {
             key.is_null()
                 .then_some(None)
-                .or_else(|| seed(key).map(Some))
+                .or_else(|| parse_seed(key.as_str()?).ok().map(Some))
         };
         let texts = |all: &Value| list(all, |one| Some(one.to_owned()));
         let texts_if_any = |all: &Value| all.is_null().then(Vec::new).or_else(|| texts(all));
@@ -191,15 +202,21 @@ fn pass(value: &Value) -> Option<Pass> {
     Pass::verify(Profile::ED25519, &base16ct::mixed::decode_vec(digits).ok()?).ok()
 }
 
-fn seed(value: &Value) -> Option<Zeroizing<[u8; 32]>> {
-    let digits = value.as_str()?.trim().strip_prefix(KEY_HEAD)?;
+/// Reads the text of a key file. An error has the reason and the next step.
+pub fn parse_seed(text: &str) -> Result<Zeroizing<[u8; 32]>, &'static str> {
+    let digits = text.trim().strip_prefix(KEY_HEAD);
+    let digits = digits.ok_or("it is not a tidings key. name the file keygen wrote")?;
     let mut seed = Zeroizing::new([0; 32]);
-    let length = base16ct::mixed::decode(digits, &mut *seed).ok()?.len();
-    (length == seed.len()).then_some(seed)
+    match base16ct::mixed::decode(digits, &mut *seed).map(<[u8]>::len) {
+        Ok(32) => Ok(seed),
+        _ => Err("its key is not 64 hex digits. the file was truncated or edited: restore it"),
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use alloc::vec;
+
     use serde_json::json;
 
     use super::*;
