@@ -2,6 +2,7 @@
 //!
 //! The limits hold for `--profile dist` on x86-64. Arguments select workloads by name.
 
+mod turns;
 mod workloads;
 
 use std::collections::BTreeMap;
@@ -34,11 +35,12 @@ const RECORDED: [(&str, &[&str], f64); 15] = [
 ];
 
 /// A workload, the workloads to compare it with, and the greatest ratio to their sum.
-const RATIOS: [(&str, &[&str], f64); 4] = [
+const RATIOS: [(&str, &[&str], f64); 5] = [
     ("forged", &["hash", "verify"], 1.05),
     ("unlisted", &["verify"], 0.1),
     ("no-lookups", &["verify"], 0.1),
     ("own-after-300", &["own"], 1.1),
+    ("turn-among-5000", &["turn-among-50"], 1.1),
 ];
 
 fn main() -> ExitCode {

@@ -19,6 +19,8 @@ use tidings_benches::fixtures::{
 use tidings_benches::reader::{PER_READ, Reader, Setup};
 use tidings_tls::NodeKey;
 
+use crate::turns::turns;
+
 /// Events per workload, with and without Ed25519.
 const FEW: usize = 32;
 const MANY: usize = 256;
@@ -31,7 +33,7 @@ pub(crate) type Work = Box<dyn FnOnce()>;
 /// A name, the number of events, and the set-up.
 pub(crate) type Workload = (&'static str, usize, fn() -> Work);
 
-pub(crate) const WORKLOADS: [Workload; 20] = [
+pub(crate) const WORKLOADS: [Workload; 22] = [
     ("new", FEW, || new_events(Verification::Here)),
     ("verified-elsewhere", MANY, || {
         new_events(Verification::Asked)
@@ -60,6 +62,8 @@ pub(crate) const WORKLOADS: [Workload; 20] = [
     }),
     ("own", PER_READ, || own_topic(0)),
     ("own-after-300", PER_READ, || own_topic(300)),
+    ("turn-among-50", MANY, || turns(MANY, 50, fake_signer)),
+    ("turn-among-5000", MANY, || turns(MANY, 5000, fake_signer)),
 ];
 
 /// A signer that produces cheap, invalid signatures.

@@ -8,7 +8,7 @@
 use crate::base::time::Duration;
 
 /// With this, a node still notices a dead link within two minutes of a request.
-pub const LONGEST: Duration = Duration::from_secs(90);
+pub(crate) const LONGEST: Duration = Duration::from_secs(90);
 /// How long a link must work before the timeouts return to their defaults.
 pub(crate) const SUCCESS: Duration = Duration::from_secs(5 * 60);
 const FACTOR: u32 = 3;

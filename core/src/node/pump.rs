@@ -60,7 +60,7 @@ pub(crate) mod cipher;
 mod client;
 mod link_io;
 pub(crate) mod parts;
-mod transport;
+pub(crate) mod transport;
 
 pub use client::{Pump, Step, Wait};
 pub use link_io::{LinkIo, Machine};

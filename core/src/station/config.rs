@@ -427,6 +427,25 @@ impl StationConfig {
         Ok(())
     }
 
+    /// Applies the rules for an endpoint's station. If other hosts can reach it, it needs a rule
+    /// for admission, and admits nobody to a realm without one. It must not forget revocations.
+    pub(crate) fn for_endpoint(mut self, is_exposed: bool) -> Result<Self, ConfigError> {
+        let refuse = |setting, must| Err(ConfigError { setting, must });
+        if is_exposed && !self.records.rules.close_other_realms() {
+            return refuse(
+                "admit",
+                "set for a realm, such as to `Admission::Members` or `Open`",
+            );
+        }
+        if self.records.rules.has_realm_key() && !self.records.durable && self.backbone.is_none() {
+            return refuse(
+                "store_records",
+                "set with `trust`, or a restart forgets revocations",
+            );
+        }
+        Ok(self)
+    }
+
     /// Sets the limits.
     #[must_use]
     pub fn limits(mut self, limits: StationLimits) -> Self {
@@ -539,6 +558,10 @@ impl StationConfig {
 pub struct ValidStationConfig(pub(crate) StationConfig);
 
 impl ValidStationConfig {
+    pub(crate) fn kept_realms(&self) -> impl Iterator<Item = RealmId> {
+        self.0.kept.keys().copied()
+    }
+
     /// The configured limits.
     pub const fn limits(&self) -> &StationLimits {
         &self.0.limits

@@ -28,6 +28,7 @@ mod script;
 mod serving;
 mod sleeping;
 mod slow_links;
+mod station;
 mod twins;
 mod valve;
 mod waiting;

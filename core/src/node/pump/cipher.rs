@@ -13,10 +13,10 @@ use bytes::BytesMut;
 
 use crate::Binding;
 
-/// The side of a TLS session that dials. Each method appends the bytes for the socket to `records`.
+/// One side of a TLS session. Each method appends the bytes for the socket to `records`.
 pub trait Cipher: Debug + Send {
     /// Takes all of `bytes`, and appends their plaintext to `plain`. A first call without bytes
-    /// starts the handshake.
+    /// starts the handshake of the side that dials.
     ///
     /// # Errors
     /// The code of the session's failure.

@@ -221,7 +221,7 @@ impl Parts for Pump {
         cipher: Result<Box<dyn Cipher>, &'static str>,
         until: Instant,
     ) {
-        let transport = Transport::secured(&mut self.client, now, station, cipher, until);
+        let transport = <Transport>::secured(&mut self.client, now, station, cipher, until);
         self.insert(transport);
     }
 

@@ -19,6 +19,13 @@ pub(crate) fn dial(tls: &Dialler, _: Now, station: NodeId) -> Result<Box<dyn Cip
     Ok(Box::new(Hosted(tls.dial(station)?)))
 }
 
+/// A station's session, which dials `peer` or else accepts.
+#[cfg(feature = "tls-aws-lc")]
+pub(crate) fn open(tls: &super::Tls, peer: Option<NodeId>) -> Result<Box<dyn Cipher>, TlsFault> {
+    let session = peer.map_or_else(|| tls.accept(), |peer| tls.dial(peer));
+    Ok(Box::new(Hosted(session?)))
+}
+
 impl Hosted {
     fn flush(&mut self, records: &mut Vec<u8>) {
         while self.0.wants_write() && self.0.write_to(records).is_ok() {}

@@ -9,6 +9,10 @@ use crate::journal::{Entry, Journal, Label, ServiceEntry};
 use crate::{Now, RealmId};
 
 impl Station {
+    pub(crate) fn limits(&self) -> &crate::StationLimits {
+        &self.config.limits
+    }
+
     /// The station's time and its journal, for `record!`.
     pub(crate) fn journal(&mut self) -> (Now, &mut Journal) {
         (self.now, &mut self.journal)

@@ -85,6 +85,8 @@ pub struct AccessRules {
     pub(super) realm_keys: BTreeMap<RealmId, KeyId>,
     realms: BTreeMap<RealmId, Admission>,
     other_realms: Admission,
+    /// Whether `other_realms` was set.
+    has_default: bool,
     pub(super) publishers: BTreeMap<RealmId, Vec<Permission>>,
     pub(super) subscribers: BTreeMap<RealmId, Vec<Permission>>,
     pub(super) sealed: BTreeMap<RealmId, Vec<String>>,
@@ -94,6 +96,14 @@ pub struct AccessRules {
 impl AccessRules {
     pub(in crate::station) fn has_realm_key(&self) -> bool {
         !self.realm_keys.is_empty()
+    }
+
+    /// Makes each realm without a rule admit nobody. Returns false if there is no rule at all.
+    pub(in crate::station) fn close_other_realms(&mut self) -> bool {
+        if !self.has_default {
+            self.other_realms = Admission::Nodes([].into());
+        }
+        self.has_default || !self.realms.is_empty()
     }
 
     /// Sets the key that signs a realm's records. See [`crate::StationConfig::trust`].
@@ -113,7 +123,7 @@ impl AccessRules {
     /// Sets the admission for all other realms. See [`crate::StationConfig::admit_by_default`].
     #[must_use]
     pub fn admit_by_default(mut self, admission: Admission) -> Self {
-        self.other_realms = admission;
+        (self.other_realms, self.has_default) = (admission, true);
         self
     }
 

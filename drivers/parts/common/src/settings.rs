@@ -389,8 +389,9 @@ impl StationSettings {
         let config = self.config.allow_local(!listen.secure).build()?;
         let peers = PeerTable::new(listen.secure, self.peers)?;
         self.connection_limits.check()?;
-        let limiter = ConnectionLimiter::new(self.connection_limits, config.limits().links)
-            .with_reserve(config.max_connections() - config.limits().links);
+        let links = config.limits().links;
+        let reserve = config.max_connections() - links;
+        let limiter = ConnectionLimiter::with_reserve(self.connection_limits, links, reserve);
         let (seed, entropy) = crate::generate_seeds()?;
         let clock = Clock::start();
         #[allow(deprecated, reason = "the former field shares the limiter")]

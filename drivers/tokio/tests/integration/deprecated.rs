@@ -30,6 +30,5 @@ async fn the_former_method_names_configure_and_report_as_before() {
         }
     };
     let report = tokio::time::timeout(TIMEOUT, rejection).await.unwrap();
-    assert_eq!(report.crowd, LimitReached::AddressLinks);
-    assert_eq!(report.limit, report.crowd);
+    assert_eq!(report.limit, LimitReached::AddressLinks);
 }

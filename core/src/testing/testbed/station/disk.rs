@@ -4,8 +4,7 @@ use crate::collections::btree::BTreeMap;
 use crate::record::{Record, RecordSlot};
 use crate::store::{Event, MemoryStore, Request, Retention};
 use crate::testbed::Setup;
-use crate::testbed::network::disk_queue::DiskQueue;
-use crate::{Now, RealmId, Station, StationConfig, WallMs};
+use crate::{RealmId, RecordWrites, StationConfig, WallMs};
 
 /// A copy of a station's records and history, from
 /// [`Testbed::backup`](crate::testbed::Testbed::backup).
@@ -57,40 +56,20 @@ impl Disk {
         self.records.values()
     }
 
-    /// Takes the station's requests, and answers those that are due. Returns whether it did either.
-    pub(super) fn serve(
-        &mut self,
-        station: &mut Station,
-        requests: &mut DiskQueue<(RealmId, Request)>,
-        now: Now,
-    ) -> bool {
-        let mut has_served = false;
-        for realm in self.logs.keys() {
-            if let Some(request) = station.poll_store(*realm) {
-                requests.push(now.mono, (*realm, request));
-                has_served = true;
-            }
+    pub(super) fn serve(&mut self, realm: RealmId, request: Request, fails: bool) -> Event {
+        let (_, store) = self.logs.get_mut(&realm).expect("the realm is kept");
+        match fails {
+            true => failure(store, &request),
+            false => store.serve(request),
         }
-        while let Some(due) = requests.pop_due(now.mono) {
-            let (realm, request) = due.request;
-            let (_, store) = self.logs.get_mut(&realm).expect("the realm is kept");
-            let event = match due.fails {
-                true => failure(store, &request),
-                false => store.serve(request),
-            };
-            station.handle_store(now, realm, event);
-            has_served = true;
+    }
+
+    pub(super) fn write_records(&mut self, writes: RecordWrites) {
+        for slot in &writes.remove {
+            self.records.remove(slot);
         }
-        if let Some(writes) = station.poll_record_writes() {
-            for slot in &writes.remove {
-                self.records.remove(slot);
-            }
-            let put = writes.put.into_iter();
-            self.records.extend(put.map(|it| (it.slot(), it)));
-            station.handle_records_written(now, true);
-            has_served = true;
-        }
-        has_served
+        let put = writes.put.into_iter();
+        self.records.extend(put.map(|it| (it.slot(), it)));
     }
 }
 

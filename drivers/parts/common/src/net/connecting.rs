@@ -7,19 +7,15 @@
 //! the failure's code.
 //!
 //! Arriving bytes extend no timeout, so a peer cannot hold a socket by trickling them. A station
-//! lets an overdue handshake go on only while it has room for others, and up to `LONGEST_TIMEOUT`.
+//! lets an overdue handshake go on only while it has room for others, as its limiter decides.
 
 use std::time::Duration;
 
 use bytes::BytesMut;
-use tidings::internal::endpoint::LONGEST_TIMEOUT;
 use tidings::{Binding, Instant, Now};
 use tidings_tls::TlsFault;
 
 use crate::{Socket, Transport, dial_failure, timeouts, would_block};
-
-/// How often an overdue handshake checks that its station still has room.
-const ROOM_CHECK: Duration = Duration::from_millis(250);
 
 /// A connection that is not yet a link.
 ///
@@ -77,8 +73,8 @@ impl<S: Socket> Connecting<S> {
         if self.fault.is_none() {
             match self.transport.handshake(&mut self.early) {
                 Ok(None) if now.mono < self.until => return Ok(None),
-                Ok(None) if self.may_continue(now) => {
-                    self.until = now.mono.saturating_add(ROOM_CHECK);
+                Ok(None) if let Some(until) = self.extension(now) => {
+                    self.until = until;
                     return Ok(None);
                 }
                 Ok(None) => self.fail(now, TlsFault::HandshakeTimeout),
@@ -92,9 +88,9 @@ impl<S: Socket> Connecting<S> {
         }
     }
 
-    fn may_continue(&self, now: Now) -> bool {
-        let is_young = |since| now.mono.saturating_since(since) < LONGEST_TIMEOUT;
-        self.connected_at.is_some_and(is_young) && self.transport.has_room(now.mono)
+    fn extension(&self, now: Now) -> Option<Instant> {
+        let permit = self.transport.permit()?;
+        permit.extend_handshake(self.connected_at?, now.mono)
     }
 
     fn fail(&mut self, now: Now, fault: TlsFault) {

@@ -1,196 +1,30 @@
-//! Limits incoming connections per address and in total, before any data is read.
+//! Shares the core's limiter of incoming connections between a station's threads or tasks.
 //!
-//! An address is an IPv4 address or an IPv6 /64 prefix. A failed handshake counts for at least a
-//! second, which limits the signatures that a replayed ClientHello can cause.
-//!
-//! A station's listener asks for a `ConnectionPermit` for each accepted socket, and keeps it with
-//! that socket, so the counts fall however the connection ends. At a limit, the new connection is
-//! rejected and the open ones stay. Rejections are counted, and reported at most once per `WINDOW`
-//! for each limit. An address that nears its limit of links causes a warning.
+//! A listener asks for a `ConnectionPermit` for each accepted socket, and keeps it with that
+//! socket, so the counts fall however the connection ends.
 
-use std::collections::BTreeMap;
-use std::fmt;
 use std::io::Write;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
-use tidings::code::HandshakeRefusal;
-use tidings::wire::{Frame, Hello};
-use tidings::{ConfigError, Instant};
-
-/// The shortest interval between two reports for one limit.
-const WINDOW: Duration = Duration::from_secs(10);
-/// The minimum time that a failed handshake counts, from its start.
-const LINGER: Duration = Duration::from_secs(1);
-
-/// Limits on a station's concurrent connections. [`tidings::StationLimits::links`] also limits
-/// their total, including handshakes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ConnectionLimits {
-    /// TLS handshakes in progress, including failed ones that began in the last second. Default
-    /// 1024.
-    pub handshakes: usize,
-    /// The same limit for one address. Default 64, at most `handshakes`.
-    pub handshakes_per_address: usize,
-    /// Connections from one address, including handshakes. Raise it for many nodes behind a NAT.
-    /// Default 1024, at least `handshakes_per_address`.
-    pub links_per_address: usize,
-    /// Whether per-address limits apply to `127.0.0.0/8` and `::1`. Off by default, because a local
-    /// peer is trusted or is a proxy for many nodes.
-    pub bound_loopback: bool,
-}
-
-impl Default for ConnectionLimits {
-    fn default() -> Self {
-        Self {
-            handshakes: 1024,
-            handshakes_per_address: 64,
-            links_per_address: 1024,
-            bound_loopback: false,
-        }
-    }
-}
-
-impl ConnectionLimits {
-    /// Validates the limits.
-    ///
-    /// # Errors
-    /// The first invalid setting.
-    pub fn check(&self) -> Result<(), ConfigError> {
-        // Programs compare `ConfigError::setting`, so it keeps the former name of these limits.
-        let refuse = |setting, must| Err(ConfigError { setting, must });
-        if self.handshakes == 0 {
-            return refuse("doors.handshakes", "at least 1");
-        }
-        if !(1..=self.handshakes).contains(&self.handshakes_per_address) {
-            return refuse("doors.handshakes_per_address", "1 to `doors.handshakes`");
-        }
-        if self.links_per_address < self.handshakes_per_address {
-            let must = "at least `doors.handshakes_per_address`";
-            return refuse("doors.links_per_address", must);
-        }
-        Ok(())
-    }
-}
-
-/// The limit that caused a connection to be rejected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[non_exhaustive]
-pub enum LimitReached {
-    /// [`ConnectionLimits::handshakes_per_address`].
-    AddressHandshakes,
-    /// [`ConnectionLimits::links_per_address`].
-    AddressLinks,
-    /// [`ConnectionLimits::handshakes`].
-    Handshakes,
-    /// [`tidings::StationLimits::links`].
-    Links,
-}
-
-impl LimitReached {
-    /// All limits, in alphabetical order.
-    pub const ALL: &'static [Self] = &[
-        Self::AddressHandshakes,
-        Self::AddressLinks,
-        Self::Handshakes,
-        Self::Links,
-    ];
-
-    /// A stable code for programs and logs.
-    pub const fn text(self) -> &'static str {
-        match self {
-            Self::AddressHandshakes => "address_handshakes",
-            Self::AddressLinks => "address_links",
-            Self::Handshakes => "handshakes",
-            Self::Links => "links",
-        }
-    }
-}
-
-impl fmt::Display for LimitReached {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::AddressHandshakes => "one address has too many handshakes under way",
-            Self::AddressLinks => "one address has too many connections",
-            Self::Handshakes => "too many handshakes are under way",
-            Self::Links => "there are too many connections",
-        })
-    }
-}
-
-/// A report of rejected connections. For each limit, the first comes at once and later ones every
-/// 10 s.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct RejectedConnections {
-    /// The limit that was reached.
-    pub limit: LimitReached,
-    /// The former name of `limit`.
-    #[deprecated(note = "renamed to `limit`")]
-    pub crowd: LimitReached,
-    /// Rejections since the previous report for this limit.
-    pub count: u64,
-    /// The address of the last rejected peer.
-    pub last: IpAddr,
-}
-
-impl fmt::Display for RejectedConnections {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            limit, count, last, ..
-        } = self;
-        write!(f, "turned away {count}, the last from {last}: {limit}")
-    }
-}
-
-/// Counts of open and rejected connections.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ConnectionCounts {
-    /// Open connections, including handshakes.
-    pub open: usize,
-    /// TLS handshakes in progress.
-    pub handshakes: usize,
-    /// Distinct addresses with open connections.
-    pub addresses: usize,
-    refused: [u64; LimitReached::ALL.len()],
-}
-
-impl ConnectionCounts {
-    /// The total of connections that this limit has rejected.
-    pub fn refused(&self, limit: LimitReached) -> u64 {
-        self.refused.get(limit as usize).copied().unwrap_or(0)
-    }
-}
+use tidings::Instant;
+use tidings::internal::{Limiter, Permit};
+pub use tidings::station_endpoint::{
+    ConnectionCounts, ConnectionLimits, LimitReached, RejectedConnections,
+};
 
 /// Enforces a station's connection limits. Clones share their state.
 #[derive(Clone, Debug)]
-pub struct ConnectionLimiter(Arc<Mutex<State>>);
+pub struct ConnectionLimiter(Arc<Mutex<Limiter>>);
 
 impl ConnectionLimiter {
     /// Creates a limiter from validated limits and the maximum total of connections.
     pub fn new(limits: ConnectionLimits, links: usize) -> Self {
-        Self(Arc::new(Mutex::new(State {
-            limits,
-            links,
-            reserve: 0,
-            status: ConnectionCounts::default(),
-            hosts: BTreeMap::new(),
-            lingering: BTreeMap::new(),
-            failed: 0,
-            crowded: None,
-            warn_at: None,
-            reports: [None; LimitReached::ALL.len()],
-        })))
+        Self::with_reserve(limits, links, 0)
     }
 
-    /// Lets `reserve` further connections reach the station, which admits only a realm's services
-    /// on them. A quarter stays free for this host, because refused nodes keep trying.
-    pub(crate) fn with_reserve(self, reserve: usize) -> Self {
-        lock(&self.0).reserve = reserve;
-        self
+    pub(crate) fn with_reserve(limits: ConnectionLimits, links: usize, reserve: usize) -> Self {
+        Self(Arc::new(Mutex::new(Limiter::new(limits, links, reserve))))
     }
 
     /// Requests a permit for a new connection. `handshaking` is whether it starts with TLS.
@@ -203,7 +37,8 @@ impl ConnectionLimiter {
         handshaking: bool,
         now: Instant,
     ) -> Result<ConnectionPermit, LimitReached> {
-        self.acquire_for(Host::of(from), from, handshaking, now)
+        let permit = self.count(now, |limiter| limiter.acquire(from, handshaking, now))?;
+        Ok(ConnectionPermit(self.clone(), Some(permit)))
     }
 
     /// Like [`acquire`](Self::acquire), for a proxy that names its client later. Until
@@ -214,97 +49,63 @@ impl ConnectionLimiter {
         from: IpAddr,
         now: Instant,
     ) -> Result<ConnectionPermit, LimitReached> {
-        self.acquire_for(Host::Proxy, from, true, now)
+        let permit = self.lock().acquire_for_proxy(from, now)?;
+        Ok(ConnectionPermit(self.clone(), Some(permit)))
     }
 
-    fn acquire_for(
-        &self,
-        host: Host,
-        from: IpAddr,
-        handshaking: bool,
-        now: Instant,
-    ) -> Result<ConnectionPermit, LimitReached> {
-        let mut state = lock(&self.0);
-        state.free(now);
-        state.enter(host, from, handshaking)?;
-        warn_if_crowded(state, now);
-        Ok(ConnectionPermit {
-            state: Arc::clone(&self.0),
-            host,
-            handshaking,
-            lingers: now.saturating_add(LINGER),
-        })
-    }
-
-    /// Sends a `full` refusal to a rejected plain TCP peer. The send buffer of a newly accepted
-    /// socket always has room for it.
+    /// Sends a `full` refusal to a rejected plain TCP peer.
     pub fn reject(mut to: impl Write) {
-        let mut refusal = Vec::new();
-        Frame::Hello(Hello::Refused(HandshakeRefusal::Full)).encode_framed(&mut refusal);
-        to.write_all(&refusal).ok();
+        to.write_all(&Limiter::refusal()).ok();
     }
 
     /// Counts open and rejected connections.
     pub fn status(&self) -> ConnectionCounts {
-        let state = lock(&self.0);
-        let mut status = state.status;
-        status.handshakes -= state.lingering.len();
-        status.addresses = state.hosts.values().filter(|open| open.all > 0).count();
-        status
+        self.lock().status()
     }
 
     /// Returns the next report that is due. Call until it returns `None`.
     pub fn report(&self, now: Instant) -> Option<RejectedConnections> {
-        let mut state = lock(&self.0);
-        let mut reports = LimitReached::ALL
-            .iter()
-            .zip(state.reports.iter_mut().flatten());
-        reports.find_map(|(_, pending)| pending.report(now))
+        self.lock().report(now)
+    }
+
+    /// Counts a connection for an address. If that nears its limit, this warns outside the lock.
+    fn count<T>(&self, now: Instant, count: impl FnOnce(&mut Limiter) -> T) -> T {
+        let mut limiter = self.lock();
+        let (counted, crowded) = (count(&mut limiter), limiter.crowded_address(now));
+        drop(limiter);
+        if let Some(address) = crowded {
+            tracing::warn!(
+                target: "tidings",
+                code = "near_limit",
+                reason = "address_links",
+                "limit nearly reached for {address}. raise station.connection_limits.links_per_address"
+            );
+        }
+        counted
+    }
+
+    /// Ignores poisoning, because no update under this lock can panic.
+    fn lock(&self) -> MutexGuard<'_, Limiter> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Counts one connection against the limits until it is dropped. Store it with the socket.
 #[derive(Debug)]
 #[must_use = "dropping it releases the permit"]
-pub struct ConnectionPermit {
-    state: Arc<Mutex<State>>,
-    host: Host,
-    handshaking: bool,
-    /// Until when the handshake counts if it fails.
-    lingers: Instant,
-}
+pub struct ConnectionPermit(ConnectionLimiter, Option<Permit>);
 
 impl ConnectionPermit {
     /// Records that the TLS handshake succeeded.
     pub fn finish_handshake(&mut self) {
-        if std::mem::take(&mut self.handshaking) {
-            lock(&self.state).finish_handshake(self.host);
+        if let Some(permit) = &mut self.1 {
+            self.0.lock().finish_handshake(permit);
         }
     }
 
-    /// Whether this handshake keeps no other connection out. That is so while at most half of the
-    /// handshakes and nine tenths of the connections are in use, in total and for its address.
-    pub(crate) fn has_room(&self, now: Instant) -> bool {
-        let mut state = lock(&self.state);
-        state.free(now);
-        let fits = |open: Open, handshakes: usize, links: usize| {
-            open.handshaking <= handshakes / 2 && open.all <= links / 10 * 9
-        };
-        let (limits, own) = (state.limits, state.hosts.get(&self.host));
-        let total = Open {
-            all: state.status.open,
-            handshaking: state.status.handshakes,
-        };
-        fits(total, limits.handshakes, state.links)
-            && own
-                .filter(|_| state.is_bounded(self.host))
-                .is_none_or(|own| {
-                    fits(
-                        *own,
-                        limits.handshakes_per_address,
-                        limits.links_per_address,
-                    )
-                })
+    /// As [`Limiter::extend_handshake`].
+    pub(crate) fn extend_handshake(&self, since: Instant, now: Instant) -> Option<Instant> {
+        self.0.lock().extend_handshake(self.1.as_ref()?, since, now)
     }
 
     /// Counts the connection against the address of a proxy's client.
@@ -313,240 +114,17 @@ impl ConnectionPermit {
     /// The limit that the client has reached. The permit is unchanged.
     #[doc(hidden)]
     pub fn transfer(&mut self, client: IpAddr, now: Instant) -> Result<(), LimitReached> {
-        let (host, mut state) = (Host::of(client), lock(&self.state));
-        state.free(now);
-        if let Some(limit) = state.reached_address_limit(host, self.handshaking) {
-            state.count(limit, client);
-            return Err(limit);
-        }
-        state.add(host, client, self.handshaking);
-        if self.handshaking {
-            state.finish_handshake(self.host);
-        }
-        state.leave(std::mem::replace(&mut self.host, host));
-        self.lingers = now.saturating_add(LINGER);
-        warn_if_crowded(state, now);
-        Ok(())
+        let transfer = |permit| self.0.count(now, |it| it.transfer(permit, client, now));
+        self.1.as_mut().map_or(Ok(()), transfer)
     }
 }
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut state = lock(&self.state);
-        if self.handshaking {
-            state.failed(self.host, self.lingers);
-        }
-        state.leave(self.host);
-    }
-}
-
-/// The key of per-address limits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Host {
-    Loopback(IpAddr),
-    /// Any trusted proxy, before it has named its client.
-    Proxy,
-    V4(u32),
-    /// The first 64 bits.
-    V6(u64),
-}
-
-impl Host {
-    fn of(address: IpAddr) -> Self {
-        match address.to_canonical() {
-            here if here.is_loopback() => Self::Loopback(here),
-            IpAddr::V4(v4) => Self::V4(v4.to_bits()),
-            IpAddr::V6(v6) => Self::V6((v6.to_bits() >> 64) as u64),
+        if let Some(permit) = self.1.take() {
+            self.0.lock().release(permit);
         }
     }
-}
-
-/// The counts for one address.
-#[derive(Clone, Copy, Debug, Default)]
-struct Open {
-    all: usize,
-    handshaking: usize,
-}
-
-/// The pending report for one limit.
-#[derive(Clone, Copy, Debug)]
-struct PendingReport {
-    next: RejectedConnections,
-    until: Option<Instant>,
-}
-
-impl PendingReport {
-    fn report(&mut self, now: Instant) -> Option<RejectedConnections> {
-        if self.next.count == 0 || self.until.is_some_and(|until| now < until) {
-            return None;
-        }
-        self.until = Some(now.saturating_add(WINDOW));
-        let report = self.next;
-        self.next.count = 0;
-        Some(report)
-    }
-}
-
-#[derive(Debug)]
-struct State {
-    limits: ConnectionLimits,
-    links: usize,
-    reserve: usize,
-    status: ConnectionCounts,
-    hosts: BTreeMap<Host, Open>,
-    /// Failed handshakes by expiry, with a serial number to break ties.
-    lingering: BTreeMap<(Instant, u64), Host>,
-    failed: u64,
-    /// The address that has last neared its limit of links, until it is reported.
-    crowded: Option<IpAddr>,
-    warn_at: Option<Instant>,
-    reports: [Option<PendingReport>; LimitReached::ALL.len()],
-}
-
-impl State {
-    fn enter(&mut self, host: Host, from: IpAddr, handshaking: bool) -> Result<(), LimitReached> {
-        if let Some(limit) = self.reached_limit(host, handshaking) {
-            self.count(limit, from);
-            return Err(limit);
-        }
-        self.add(host, from, handshaking);
-        Ok(())
-    }
-
-    fn add(&mut self, host: Host, from: IpAddr, handshaking: bool) {
-        let open = self.hosts.entry(host).or_default();
-        open.all += 1;
-        let all = open.all;
-        open.handshaking += usize::from(handshaking);
-        self.status.open += 1;
-        self.status.handshakes += usize::from(handshaking);
-        let limit = self.limits.links_per_address;
-        if all < limit && all == limit - limit / 10 && self.is_bounded(host) {
-            self.crowded = Some(from);
-        }
-    }
-
-    /// The limit that one more connection would exceed. Per-address limits come first, because they
-    /// are more specific.
-    fn reached_limit(&self, host: Host, handshaking: bool) -> Option<LimitReached> {
-        if let Some(limit) = self.reached_address_limit(host, handshaking) {
-            Some(limit)
-        } else if self.status.open >= self.max_open(host) {
-            Some(LimitReached::Links)
-        } else if handshaking && self.status.handshakes >= self.limits.handshakes {
-            Some(LimitReached::Handshakes)
-        } else {
-            None
-        }
-    }
-
-    fn max_open(&self, host: Host) -> usize {
-        match host {
-            Host::Loopback(_) => self.links + self.reserve,
-            _ => self.links + self.reserve - self.reserve / 4,
-        }
-    }
-
-    fn reached_address_limit(&self, host: Host, handshaking: bool) -> Option<LimitReached> {
-        let open = self.hosts.get(&host).filter(|_| self.is_bounded(host))?;
-        if open.all >= self.limits.links_per_address {
-            Some(LimitReached::AddressLinks)
-        } else if handshaking && open.handshaking >= self.limits.handshakes_per_address {
-            Some(LimitReached::AddressHandshakes)
-        } else {
-            None
-        }
-    }
-
-    fn count(&mut self, limit: LimitReached, last: IpAddr) {
-        let at = limit as usize;
-        if let Some(refused) = self.status.refused.get_mut(at) {
-            *refused = refused.saturating_add(1);
-        }
-        if let Some(pending) = self.reports.get_mut(at) {
-            #[allow(deprecated, reason = "the former field holds the same value")]
-            let first = RejectedConnections {
-                limit,
-                crowd: limit,
-                count: 0,
-                last,
-            };
-            let pending = pending.get_or_insert(PendingReport {
-                next: first,
-                until: None,
-            });
-            pending.next.last = last;
-            pending.next.count = pending.next.count.saturating_add(1);
-        }
-    }
-
-    /// Whether per-address limits apply.
-    fn is_bounded(&self, host: Host) -> bool {
-        match host {
-            Host::Loopback(_) => self.limits.bound_loopback,
-            Host::Proxy => false,
-            Host::V4(_) | Host::V6(_) => true,
-        }
-    }
-
-    fn finish_handshake(&mut self, host: Host) {
-        self.status.handshakes -= 1;
-        self.decrement(host, |open| open.handshaking -= 1);
-    }
-
-    /// Records a failed handshake.
-    fn failed(&mut self, host: Host, lingers: Instant) {
-        if self.is_bounded(host) {
-            self.failed = self.failed.wrapping_add(1);
-            self.lingering.insert((lingers, self.failed), host);
-        } else {
-            self.finish_handshake(host);
-        }
-    }
-
-    /// Releases failed handshakes that have expired.
-    fn free(&mut self, now: Instant) {
-        while let Some(first) = self.lingering.first_entry()
-            && first.key().0 <= now
-        {
-            let host = first.remove();
-            self.finish_handshake(host);
-        }
-    }
-
-    fn leave(&mut self, host: Host) {
-        self.status.open -= 1;
-        self.decrement(host, |open| open.all -= 1);
-    }
-
-    fn decrement(&mut self, host: Host, decrement: impl FnOnce(&mut Open)) {
-        if let Some(open) = self.hosts.get_mut(&host) {
-            decrement(open);
-            if (open.all, open.handshaking) == (0, 0) {
-                self.hosts.remove(&host);
-            }
-        }
-    }
-}
-
-/// Warns of an address that has neared its limit of links, after releasing the lock.
-fn warn_if_crowded(mut state: MutexGuard<'_, State>, now: Instant) {
-    let Some(address) = state.crowded.take().filter(|_| state.warn_at <= Some(now)) else {
-        return;
-    };
-    state.warn_at = Some(now.saturating_add(WINDOW));
-    drop(state);
-    tracing::warn!(
-        target: "tidings",
-        code = "near_limit",
-        reason = "address_links",
-        "limit nearly reached for {address}. raise station.connection_limits.links_per_address"
-    );
-}
-
-/// Ignores poisoning, because no update under this lock can panic.
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -147,9 +147,9 @@ impl<S: Socket> Transport<S> {
         self.permit.is_some()
     }
 
-    /// Whether the connection was accepted by a station that has room for further ones.
-    pub(crate) fn has_room(&self, now: tidings::Instant) -> bool {
-        self.permit.as_ref().is_some_and(|it| it.has_room(now))
+    /// What counts an accepted connection against its station's limits.
+    pub(crate) fn permit(&self) -> Option<&ConnectionPermit> {
+        self.permit.as_ref()
     }
 
     /// The socket to wait on.

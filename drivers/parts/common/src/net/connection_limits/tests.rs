@@ -1,12 +1,11 @@
 use super::*;
 
 fn limits() -> ConnectionLimits {
-    ConnectionLimits {
-        handshakes: 5,
-        handshakes_per_address: 2,
-        links_per_address: 3,
-        bound_loopback: false,
-    }
+    let mut limits = ConnectionLimits::default();
+    limits.handshakes = 5;
+    limits.handshakes_per_address = 2;
+    limits.links_per_address = 3;
+    limits
 }
 
 const fn second(n: u64) -> Instant {
@@ -27,7 +26,7 @@ fn linked(limiter: &ConnectionLimiter, from: &str) -> ConnectionPermit {
 
 #[test]
 fn other_hosts_leave_a_quarter_of_the_reserve_to_this_one() {
-    let limiter = ConnectionLimiter::new(limits(), 1).with_reserve(4);
+    let limiter = ConnectionLimiter::with_reserve(limits(), 1, 4);
     let refusal = |from| limiter.acquire(at(from), true, NOW).err();
     let _remote = [1, 2, 3, 4].map(|host| linked(&limiter, &format!("192.0.2.{host}")));
     assert_eq!(refusal("192.0.2.5"), Some(LimitReached::Links));
@@ -121,10 +120,8 @@ fn loopback_is_exempt_from_address_limits_by_default() {
         (false, LimitReached::Links),
         (true, LimitReached::AddressLinks),
     ] {
-        let limits = ConnectionLimits {
-            bound_loopback,
-            ..limits()
-        };
+        let mut limits = limits();
+        limits.bound_loopback = bound_loopback;
         let limiter = ConnectionLimiter::new(limits, 7);
         for address in ["127.0.0.1", "::1", "::ffff:127.0.0.9"] {
             let mut state = Vec::new();
@@ -165,8 +162,6 @@ fn only_a_failed_handshake_counts_for_a_second() {
         (0, 0, 0)
     );
     let _last = limiter.acquire(at("192.0.2.3"), true, second(9)).unwrap();
-    assert_eq!(lock(&limiter.0).hosts.len(), 1);
-    assert!(lock(&limiter.0).lingering.is_empty());
     // The total limit applies across addresses.
     let failed = |n| limiter.acquire(at(&format!("198.51.100.{n}")), true, second(10));
     let kept = (0..99).filter(|n| failed(*n).is_ok()).count();
