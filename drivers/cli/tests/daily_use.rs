@@ -25,6 +25,7 @@ mod monitoring;
 mod name_lookup;
 mod outbox;
 mod own_drivers;
+mod own_station;
 mod partial_lines;
 mod positions;
 mod proof;

@@ -1,0 +1,65 @@
+//! A station on plain sockets, with TLS and with its log and its records on disk. It serves one
+//! realm, and can be the untrusted relay of `tidings up`.
+//!
+//! `driver.rs` has its loop, `sockets.rs` its poller, and this file its settings. Start
+//! `tidings up team --group demo/acme`, and then run:
+//!
+//! ```sh
+//! tidings invite team relay --station 127.0.0.1:7401 --untrusted
+//! grep trust relay/station.toml    # shows demo=KEY_ID
+//! cargo run -p tidings-common --features files,log-store,store --example relay -- \
+//!     relay 127.0.0.1:7401 demo=KEY_ID
+//! ```
+//!
+//! It reads nothing else from `station.toml`. With `demo=open`, any node may use the realm, as
+//! `tidings conformance --station` needs. To drain the station, press Enter.
+
+mod driver;
+mod sockets;
+
+use std::path::Path;
+
+use mio::net::TcpListener;
+use tidings::station_endpoint::Settings;
+use tidings::{AccessRules, Admission, RealmId, StationEndpoint};
+use tidings_common::files::load_key;
+use tidings_common::{Clock, LogStore, RecordStore, generate_seeds};
+
+use crate::sockets::Sockets;
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
+
+const USAGE: &str = "the arguments are FOLDER ADDRESS REALM=KEY_ID, or FOLDER ADDRESS REALM=open";
+
+fn main() -> Result<()> {
+    let [_, folder, address, realm] = &Vec::from_iter(std::env::args())[..] else {
+        return Err(USAGE.into());
+    };
+    let (name, realm_key) = realm.rsplit_once('=').ok_or(USAGE)?;
+    let (folder, realm) = (Path::new(folder), RealmId::of_name(name));
+    let rules = match realm_key {
+        "open" => AccessRules::default().admit(realm, Admission::Open),
+        key => AccessRules::default()
+            .trust(realm, key.parse()?)
+            .admit(realm, Admission::Members)
+            .sealed(realm, &format!("{name}/**")),
+    };
+
+    let key = load_key(folder.join("station.key"))?;
+    let mut records = RecordStore::open(&folder.join("data"))?;
+    let mut log = LogStore::open(&folder.join("data"), realm)?;
+    let settings = Settings::new(key).configure(|config| {
+        let config = config.keep(realm, log.contents().default_retention(), log.contents());
+        records.configure(config.keep_last(realm, log.kept_values()).rules(rules))
+    });
+
+    let (clock, (_, entropy)) = (Clock::start(), generate_seeds()?);
+    let station = StationEndpoint::new(settings, clock.now(), entropy)?;
+    let listener = TcpListener::bind(address.parse()?)?;
+    println!(
+        "listening on tls://{}@{}",
+        station.station().id(),
+        listener.local_addr()?
+    );
+    driver::run(station, clock, Sockets::new(listener)?, log, records)
+}

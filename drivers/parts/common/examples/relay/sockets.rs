@@ -1,0 +1,150 @@
+//! A listener and its connections, on mio's poller. Nothing here knows the protocol.
+//!
+//! mio reports a socket only when its state changes. So a socket that has had bytes stays in
+//! `readable` until a read finds none, and gets one read in each turn.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use mio::net::{TcpListener, TcpStream};
+use mio::{Events, Poll, Token, Waker};
+use tidings::station_endpoint::{ConnectionId, Interest};
+
+/// The tokens of the connections are their ids, which start at 1.
+const LISTENER: Token = Token(0);
+const STOP: Token = Token(usize::MAX);
+const ACCEPTS_PER_TURN: usize = 16;
+/// The pause after a failed accept, such as for lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+pub(crate) enum Event {
+    Accepted(TcpStream, SocketAddr),
+    Readable(ConnectionId),
+    Writable(ConnectionId),
+    Stop,
+}
+
+pub(crate) struct Sockets {
+    poll: Poll,
+    events: Events,
+    listener: TcpListener,
+    /// How soon to accept again without an event.
+    accept_in: Option<Duration>,
+    streams: BTreeMap<ConnectionId, (TcpStream, Interest)>,
+    readable: BTreeSet<ConnectionId>,
+    _stop: Arc<Waker>,
+}
+
+impl Sockets {
+    pub(crate) fn new(mut listener: TcpListener) -> io::Result<Self> {
+        let poll = Poll::new()?;
+        (poll.registry()).register(&mut listener, LISTENER, mio::Interest::READABLE)?;
+        let stop = Arc::new(Waker::new(poll.registry(), STOP)?);
+        let waker = Arc::clone(&stop);
+        std::thread::spawn(move || io::stdin().lines().next().map(|_| waker.wake()));
+        Ok(Self {
+            poll,
+            events: Events::with_capacity(256),
+            listener,
+            accept_in: None,
+            streams: BTreeMap::new(),
+            readable: BTreeSet::new(),
+            _stop: stop,
+        })
+    }
+
+    pub(crate) fn wait(&mut self, timeout: Duration) -> io::Result<Vec<Event>> {
+        let timeout = match self.readable.is_empty() {
+            true => self.accept_in.map_or(timeout, |it| it.min(timeout)),
+            false => Duration::ZERO,
+        };
+        match self.poll.poll(&mut self.events, Some(timeout)) {
+            Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
+            _ => {}
+        }
+        let mut found = Vec::new();
+        for event in &self.events {
+            let id = ConnectionId(event.token().0 as u64);
+            match (event.token(), self.streams.get(&id)) {
+                (LISTENER, _) => self.accept_in = Some(Duration::ZERO),
+                (STOP, _) => found.push(Event::Stop),
+                (_, Some((_, interest))) => {
+                    self.readable.extend(interest.read.then_some(id));
+                    found.extend(interest.write.then_some(Event::Writable(id)));
+                }
+                _ => {}
+            }
+        }
+        found.extend(self.readable.iter().copied().map(Event::Readable));
+        if self.accept_in.is_some() {
+            self.accept_in = self.accept(&mut found);
+        }
+        Ok(found)
+    }
+
+    fn accept(&self, found: &mut Vec<Event>) -> Option<Duration> {
+        for _ in 0..ACCEPTS_PER_TURN {
+            match self.listener.accept() {
+                Ok((stream, from)) => found.push(Event::Accepted(stream, from)),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return None,
+                Err(_) => return Some(ACCEPT_PAUSE),
+            }
+        }
+        Some(Duration::ZERO)
+    }
+
+    pub(crate) fn add(&mut self, id: ConnectionId, mut stream: TcpStream) -> io::Result<()> {
+        stream.set_nodelay(true)?;
+        let both = mio::Interest::READABLE | mio::Interest::WRITABLE;
+        (self.poll.registry()).register(&mut stream, Token(id.0 as usize), both)?;
+        self.streams.insert(id, (stream, Interest::READ));
+        Ok(())
+    }
+
+    pub(crate) fn watch(&mut self, id: ConnectionId, interest: Interest) {
+        if let Some((_, own)) = self.streams.get_mut(&id) {
+            *own = interest;
+            // Bytes may have arrived during a pause.
+            match interest.read {
+                true => self.readable.insert(id),
+                false => self.readable.remove(&id),
+            };
+        }
+    }
+
+    /// Returns no bytes if the socket has none now, and an error at the end of the stream.
+    pub(crate) fn read<'a>(
+        &mut self,
+        id: ConnectionId,
+        buffer: &'a mut [u8],
+    ) -> io::Result<&'a [u8]> {
+        match self.stream(id)?.read(buffer) {
+            Ok(0) => Err(ErrorKind::UnexpectedEof.into()),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                self.readable.remove(&id);
+                Ok(&[])
+            }
+            read => Ok(&buffer[..read?]),
+        }
+    }
+
+    /// Returns 0 if the socket is full.
+    pub(crate) fn write(&self, id: ConnectionId, bytes: &[u8]) -> io::Result<usize> {
+        match self.stream(id)?.write(bytes) {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(0),
+            written => written,
+        }
+    }
+
+    pub(crate) fn close(&mut self, id: ConnectionId) {
+        self.readable.remove(&id);
+        self.streams.remove(&id);
+    }
+
+    fn stream(&self, id: ConnectionId) -> io::Result<&TcpStream> {
+        Ok(&self.streams.get(&id).ok_or(ErrorKind::NotConnected)?.0)
+    }
+}
