@@ -1,13 +1,9 @@
-//! Guides: [writing a driver](driver), [driving a bare client or station](machines),
-//! [build settings](build) and the [threat model](threats).
+//! Guides: [writing a driver](driver), [build settings](build) and the [threat model](threats).
 
 // The page's example needs the test bed.
 #[cfg_attr(any(not(doctest), feature = "testbed"), doc = include_str!("manual/driver.md"))]
 #[expect(clippy::test_attr_in_doctest, reason = "the bed's tests run it")]
 pub mod driver {}
-
-#[doc = include_str!("manual/machines.md")]
-pub mod machines {}
 
 #[doc = include_str!("manual/build.md")]
 pub mod build {}

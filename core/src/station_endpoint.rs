@@ -57,13 +57,13 @@ pub use self::step::{ConnectionId, Interest, Report, Step, Store};
 use crate::base::rng::RandomSource;
 pub use crate::endpoint::Error;
 use crate::pump::parts::MAX_SLEEP;
-use crate::pump::transport::{IO, Owner, Transport};
+use crate::pump::transport::{IO, Transport};
 use crate::tls::accepting::{self, Tls};
 use crate::tls::timeout::HANDSHAKE_TIMEOUT;
 use crate::tls::{TlsFault, TlsFaults};
 use crate::{
-    Action, Binding, ConfigError, Entropy, Instant, Misuse, NodeId, Now, Ready, RealmId, Seed,
-    Station, StationRef, Turn, store,
+    Action, Binding, ConfigError, DialFailure, Entropy, Instant, Misuse, NodeId, Now, Ready,
+    RealmId, Seed, Station, StationRef, Turn, store,
 };
 
 /// The most writes, and the most requests to stores, between two waits. A busy link or log would
@@ -324,12 +324,14 @@ impl StationEndpoint {
     /// again later.
     ///
     /// `reason` is a short code such as `connection_refused`, which its reports and status show.
-    pub fn failed(&mut self, now: Now, id: ConnectionId, reason: &'static str) {
+    pub fn failed(&mut self, now: Now, id: ConnectionId, reason: impl Into<DialFailure>) {
+        let reason = reason.into();
         if let Some(transport) = self.connections.wake(id) {
-            transport.handle_lost(&mut self.station, now, reason);
+            transport.handle_lost(&mut self.station, now, reason.code());
         } else if let Some(dial) = self.peers.dial(id) {
             self.drop_connection(id);
-            self.station.dial_failed(now, Some(dial.station), reason);
+            // This fails if the peer was removed during the dial.
+            _ = self.station.handle_dial_failed(now, dial.station, reason);
         }
     }
 
@@ -391,7 +393,7 @@ impl StationEndpoint {
         }
         let peer = self.station.peer_id(station);
         let Some(peer) = peer.filter(|id| self.peers.addresses.contains_key(id)) else {
-            self.station.dial_failed(now, Some(station), "no_address");
+            _ = self.station.handle_dial_failed(now, station, "no_address");
             return None;
         };
         let connection = self.next_id();

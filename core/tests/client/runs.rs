@@ -102,7 +102,7 @@ fn a_run_with_a_missing_member_ends_its_link_before_any_delivery() {
     let mut node = reader(Verification::Here, open());
     let short = run_of(1, &batch(1..=4)[..3]);
     assert_eq!(send(&mut node, 0, &short), Err(LinkError::BadField));
-    assert_eq!(facts(&common::items(&mut node.client, node.stream)), []);
+    assert_eq!(facts(&common::items(&mut node.client, node.stream)), [0; 0]);
 }
 
 #[test]

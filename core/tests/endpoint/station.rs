@@ -144,7 +144,7 @@ impl Scene {
                 Step::Wait(deadline) => return (deadline, writes),
                 Step::Finished => {
                     self.has_finished = true;
-                    return (now.mono.saturating_add_millis(1000), writes);
+                    return (now.mono.saturating_add(Duration::from_secs(1)), writes);
                 }
                 other => panic!("{other:?}"),
             }
@@ -291,7 +291,7 @@ fn a_slow_handshake_has_ten_seconds_in_a_crowd_and_ninety_while_there_is_room() 
     assert_eq!([9_999, 1].map(&mut open_after), [share, share / 2]);
     assert_eq!([79_999, 1].map(&mut open_after), [share / 2, 0]);
     let faults = scene.station.tls_faults();
-    assert_eq!(faults.get(TlsFault::HandshakeTimeout), share as u64);
+    assert_eq!(faults.of(TlsFault::HandshakeTimeout), share as u64);
 }
 
 #[test]

@@ -66,7 +66,7 @@ fn no_later_run_overtakes_one_that_the_station_has_refused_for_a_while() {
     // The rows are still trickling in when the station gets room.
     outbox.net.throttle(0, 0, 16_000, 64 << 10);
     outbox.run_for(4);
-    assert_eq!(facts(&outbox.net.items(READER, stream)), []);
+    assert_eq!(facts(&outbox.net.items(READER, stream)), [0; 0]);
     let now = outbox.net.now();
     outbox.net.at(READER).unsubscribe(now, other).unwrap();
     outbox.run_for(180);

@@ -135,7 +135,7 @@ fn nothing_overtakes_a_publication_that_the_station_has_refused_for_a_while() {
         // New publications are in flight behind the refused ones when the station gets room.
         net.delay(world.publisher, 0, secs(2));
         world.run(30);
-        assert_eq!(facts(&world.items), [], "{TOPIC} has no ring");
+        assert_eq!(facts(&world.items), [0; 0], "{TOPIC} has no ring");
         let now = world.net.now();
         world.net.at(reader).unsubscribe(now, other).unwrap();
         world.run(1800);

@@ -88,7 +88,7 @@ fn a_fact_of_an_earlier_run_counts_from_the_boot_even_in_1970() {
     site.run_for(5 * MINUTE);
     site.submit(TOPIC, TTL).unwrap();
     site.run_for(5 * MINUTE - SECOND);
-    assert_eq!(expired(&site), []);
+    assert_eq!(expired(&site), [0; 0]);
     site.run_for(10 * SECOND);
     assert_eq!(expired(&site), Vec::from_iter(2..=7));
     site.run_for(5 * MINUTE);

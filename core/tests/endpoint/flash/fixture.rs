@@ -54,7 +54,7 @@ fn the_values_of_version_1_are_read_and_sent() {
     }));
     // The second slot has a quiet time, which ends two minutes after the start of the bed.
     site.run_for(MINUTE);
-    assert_eq!(site.arrivals(), []);
+    assert_eq!(site.arrivals(), [0; 0]);
     site.run_for(2 * MINUTE);
     assert_eq!((site.arrivals(), site.losses()), (vec![1, 2], vec![]));
     let facts = site.bed.facts(site.desk);

@@ -5,7 +5,7 @@
 
 #[cfg(feature = "files")]
 pub(crate) mod endpoint;
-mod for_tokio;
+mod simulated;
 
 use std::any::Any;
 use std::path::PathBuf;
@@ -14,10 +14,9 @@ use std::time::Duration;
 
 use tidings::crypto::{SecretKey, Signer};
 use tidings::diagnostic::Diagnostic;
+use tidings::tls::{NodeKey, Tls};
 use tidings::{Batches, Client, ClientConfig, ConfigError, Group, Station, StationConfig};
-use tidings_tls::{NodeKey, Tls};
 
-use self::for_tokio::DriverOptions;
 use crate::files::epoch::LateClaim;
 use crate::simulation::Simulation;
 use crate::{
@@ -41,7 +40,6 @@ pub struct NodeSettings {
     pub(crate) groups: Vec<Group>,
     resolver: ResolverThread,
     reporter: Reporter,
-    driver_options: Option<DriverOptions>,
     simulation: Option<Arc<dyn Simulation>>,
 }
 
@@ -89,7 +87,6 @@ impl NodeSettings {
             groups: Vec::new(),
             resolver: ResolverThread::default(),
             reporter: Reporter::default(),
-            driver_options: None,
             simulation: None,
         }
     }
@@ -191,7 +188,6 @@ impl NodeSettings {
     /// [`StartError`].
     #[doc(hidden)]
     pub fn build(mut self) -> Result<NodeParts, StartError> {
-        self.refuse_connector()?;
         if self.targets.is_empty() {
             return Err(StartError::NoStation);
         }
@@ -260,9 +256,6 @@ pub struct StationParts {
     pub tls: Option<Tls>,
     /// The limiter for incoming connections.
     pub limiter: ConnectionLimiter,
-    /// The former name of `limiter`. Both fields share one state.
-    #[deprecated(note = "renamed to `limiter`")]
-    pub doors: ConnectionLimiter,
     /// Receives its diagnostics.
     pub reporter: Reporter,
 }
@@ -394,14 +387,12 @@ impl StationSettings {
         let limiter = ConnectionLimiter::with_reserve(self.connection_limits, links, reserve);
         let (seed, entropy) = crate::generate_seeds()?;
         let clock = Clock::start();
-        #[allow(deprecated, reason = "the former field shares the limiter")]
         Ok(StationParts {
             station: Station::new(config, seed, entropy, clock.now()),
             clock,
             listen,
             peers,
             tls,
-            doors: limiter.clone(),
             limiter,
             reporter: self.reporter,
         })

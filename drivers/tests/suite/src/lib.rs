@@ -7,7 +7,6 @@
 
 mod any_key;
 mod cases;
-mod deprecated;
 #[doc(hidden)]
 pub mod internal;
 mod kit;
@@ -18,9 +17,6 @@ mod transport;
 pub mod help {
     pub use crate::any_key::AnyKey;
     #[doc(hidden)]
-    #[allow(deprecated, reason = "re-exports of the former names")]
-    pub use crate::deprecated::{Anything, PATIENCE};
-    #[doc(hidden)]
     pub use crate::kit::reserve_port;
     pub use crate::kit::{TIMEOUT, id, key, number, numbered, open, realm, until};
 }
@@ -29,9 +25,9 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use tidings::crypto::SecretKey;
+use tidings::tls::TlsFaults;
 use tidings::{Group, GroupId, Item, Outcome, Publish, Refusal, StationStatus, Subscribe};
 use tidings_common::{ConnectionCounts, IoCounters, Resolver, StationSettings};
-use tidings_tls::TlsFaults;
 
 pub use cases::*;
 

@@ -90,8 +90,7 @@
 //! # Earlier versions
 //!
 //! Version 2 has no journal, and version 1 has no packs either. The first commit that appends to
-//! such a file also raises its version, in the same transaction. No existing row is rewritten. A
-//! store that closes empties its journal, and returns to version 2.
+//! such a file also raises its version, in the same transaction. No existing row is rewritten.
 //!
 //! # Damage
 //!
@@ -289,30 +288,21 @@ impl Log {
                 .map_or_else(|error| self.read_failed(rows, &error), Event::Located),
             Request::Commit(commit) => {
                 let changes = self.commit(rows, &commit);
-                self.committed(changes)
-            }
-            Request::CommitWithUsage { commit, snapshot } => {
-                let changes = self.commit(rows, &commit);
-                if changes.is_some() {
-                    self.save_usage(rows, &snapshot);
+                if let (Some(_), Some(usage)) = (&changes, &commit.usage) {
+                    self.save_usage(rows, usage);
                 }
                 self.committed(changes)
             }
-            // A request of a newer core.
             _ => self.committed(None),
         }
     }
 
     /// The answer to a commit, which has `changes` if it is stored.
     fn committed(&self, changes: Option<Changes>) -> Event {
-        match (changes, self.extent()) {
-            (Some(Changes { late, .. }), extent) if !late.is_empty() => {
-                Event::CommittedWithLate { extent, late }
-            }
-            (changes, extent) => Event::Committed {
-                is_stored: changes.is_some(),
-                extent,
-            },
+        Event::Committed {
+            is_stored: changes.is_some(),
+            extent: self.extent(),
+            late: changes.map(|changes| changes.late).unwrap_or_default(),
         }
     }
 
@@ -390,6 +380,7 @@ impl Log {
         let retention = Commit {
             entries: Vec::new(),
             state: None,
+            usage: None,
             ..*commit
         };
         // This also discards what a failed commit has left in the write-ahead log.
@@ -419,15 +410,14 @@ impl Log {
         Ok(changes)
     }
 
-    /// Empties the journal, so that the next start has nothing to apply, and earlier releases can
-    /// open the file.
+    /// Empties the journal, so that the next start has nothing to apply.
     fn close(&mut self, rows: &Rows) -> rusqlite::Result<()> {
         if self.is_broken {
             return Ok(());
         }
         let mut last_values = self.take_last_values(rows)?;
         // Each step leaves fewer changed buckets in memory, even if damage stops their writes.
-        while self.disk.meta.has_journal() || self.disk.format == file::OPEN_FORMAT {
+        while self.disk.meta.has_journal() {
             self.disk = Plan::closing(self.disk, &mut last_values).write(rows)?;
         }
         Ok(())

@@ -17,8 +17,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde::Serialize;
+use tidings::endpoint::{Endpoint, Step};
 use tidings::{Client, Instant, Now, Publish, Refusal, outbox};
-use tidings_tls::endpoint::{Endpoint, Step};
 
 use super::drain::Drain;
 use super::host::{Access, Host};
@@ -257,7 +257,7 @@ impl Host for Lent<'_> {
 
     fn unreachable(&self) -> Option<NodeError> {
         let node = self.node.borrow();
-        let explain = || NodeError::unreachable(&node.client().status(), node.tls_faults());
+        let explain = || NodeError::unreachable(node.client(), node.tls_faults());
         (links_up(node.client()) == 0).then(explain)
     }
 
