@@ -105,14 +105,19 @@ impl StationEndpoint {
     /// # Errors
     /// A setting or the key cannot be used, or the [`Settings`] lack a rule or a store that they
     /// must have. A station that is not plain also needs the feature `tls-aws-lc`.
-    pub fn new(mut settings: Settings, now: Now, entropy: Entropy) -> Result<Self, Error> {
+    pub fn new(mut settings: Settings, now: Now, mut entropy: Entropy) -> Result<Self, Error> {
         let config = settings.config.for_endpoint(!settings.is_plain);
         settings.config = config.map_err(Error::Config)?;
-        Self::start(settings, now, entropy)
+        Self::start(settings, now, Seed::new(entropy.draw()), entropy)
     }
 
     /// Like `new`, but leaves the rules as they are. No other host can reach a test bed.
-    pub(crate) fn start(settings: Settings, now: Now, mut entropy: Entropy) -> Result<Self, Error> {
+    pub(crate) fn start(
+        settings: Settings,
+        now: Now,
+        seed: Seed,
+        entropy: Entropy,
+    ) -> Result<Self, Error> {
         let tls = (!settings.is_plain).then(|| accepting::new(&settings.key));
         let config = settings.config.build().map_err(Error::Config)?;
         settings.limits.check().map_err(Error::Config)?;
@@ -126,7 +131,7 @@ impl StationEndpoint {
         Ok(Self {
             tls: tls.transpose()?,
             kept: config.kept_realms().collect(),
-            station: Station::new(config, Seed::new(entropy.draw()), entropy, now),
+            station: Station::new(config, seed, entropy, now),
             random_source: settings.random_source,
             connections: Connections::new(limiter),
             peers,
@@ -250,6 +255,7 @@ impl StationEndpoint {
                         self.peers.forget_dial(id);
                         return Step::Close(id);
                     }
+                    Some(Visit::Shutdown) => return Step::Shutdown(id),
                     Some(Visit::Watch(interest)) => return Step::Watch(id, interest),
                     Some(Visit::Write) => {
                         self.writes += 1;
@@ -388,9 +394,6 @@ impl StationEndpoint {
 
     /// Returns `None` if the peer has no address, because it was given to the `Station` directly.
     fn start_dial(&mut self, now: Now, station: StationRef) -> Option<Dial> {
-        if let Some(earlier) = self.peers.dials.iter().find(|it| it.station == station) {
-            self.drop_connection(earlier.connection);
-        }
         let peer = self.station.peer_id(station);
         let Some(peer) = peer.filter(|id| self.peers.addresses.contains_key(id)) else {
             _ = self.station.handle_dial_failed(now, station, "no_address");

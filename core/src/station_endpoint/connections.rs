@@ -5,9 +5,9 @@
 //! gives it one write, and then it goes to the back of the queue.
 //!
 //! Each accepted connection has a permit of the limiter. Arriving bytes extend no timeout, so a
-//! stranger cannot hold a socket by trickling them. A link that the station closes waits for up to
-//! a second for the other side to close. Closing a socket with unread bytes would reset the
-//! connection, which can discard the goodbye.
+//! stranger cannot hold a socket by trickling them. A link that the station closes shuts down its
+//! sending half, and waits up to a second for the other side. Closing a socket with unread bytes
+//! would reset the connection, which can discard the goodbye.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -30,6 +30,7 @@ const INPUT_RETRY: Duration = Duration::from_millis(100);
 /// What a visit has found.
 pub(super) enum Visit {
     Close,
+    Shutdown,
     Watch(Interest),
     Write,
 }
@@ -44,6 +45,8 @@ struct Connection {
     interest: Interest,
     timer: Option<Instant>,
     is_queued: bool,
+    /// Whether the sending half is shut down.
+    is_shut: bool,
 }
 
 #[derive(Debug)]
@@ -83,6 +86,7 @@ impl Connections {
             interest: Interest::READ,
             timer: None,
             is_queued: false,
+            is_shut: false,
         };
         self.open.insert(id, Box::new(connection));
         self.wake(id);
@@ -155,13 +159,17 @@ impl Connections {
         transport.retry_input(station, now);
         let closing = transport.closing_deadline();
         let is_overdue = closing.is_some_and(|until| until <= now.mono);
-        let has_output = !is_overdue && transport.fill(station);
+        let has_output = !is_overdue && !connection.is_shut && transport.fill(station);
         if is_overdue || closing.is_some() && !has_output && !transport.says_goodbye() {
             let fault = self.remove(id)?.end(station, now);
             if let Some(fault) = fault.and_then(TlsFault::from_text) {
                 self.faults.count(fault);
             }
             return Some(Visit::Close);
+        }
+        if closing.is_some() && !has_output && !core::mem::replace(&mut connection.is_shut, true) {
+            self.wake(id);
+            return Some(Visit::Shutdown);
         }
         if has_output && !transport.is_full {
             self.wake(id);

@@ -1,7 +1,7 @@
 //! The addresses of a station's peers, and the dials to them that have no link yet.
 //!
-//! The `Station` knows its peers only by their ids, and decides when to dial. It has at most one
-//! dial for each `StationRef`, but gives the reference of a removed peer to the next new one.
+//! The `Station` knows its peers only by their ids, and decides when to dial. It waits for the
+//! result of each dial, even if the peer has been removed meanwhile.
 
 use alloc::string::String;
 use alloc::vec::Vec;

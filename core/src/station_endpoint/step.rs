@@ -17,13 +17,17 @@ use crate::{Instant, RealmId, RecordWrites, backbone, store};
 pub enum Step<'a> {
     /// Close this connection's socket, or give up its dial. The station needs no answer.
     Close(ConnectionId),
-    /// Open a TCP connection to a peer at this host and port, and give up after about 10 s. Then call
-    /// [`StationEndpoint::connected`] or [`StationEndpoint::failed`].
+    /// Open a TCP connection to a peer at this host and port, and give up after about 10 s. Then
+    /// call [`StationEndpoint::connected`] or [`StationEndpoint::failed`]. Until then, the station
+    /// does not dial that peer again.
     Dial(ConnectionId, &'a str, u16),
     /// The endpoint has closed, and nothing is left to do. Leave the loop.
     Finished,
     /// Log this.
     Report(Report),
+    /// Shut down the sending half of this socket, and go on reading. Its `Close` follows when the
+    /// other side has closed, or within a second.
+    Shutdown(ConnectionId),
     /// Carry out this request, and answer it. The driver may go on polling meanwhile.
     Store(Store),
     /// Sleep until this deadline, until a socket is ready, or until a store has an answer. The

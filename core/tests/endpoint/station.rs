@@ -14,7 +14,7 @@ use tidings::tls::TlsFault;
 use tidings::wire::{Frame, Hello};
 use tidings::{
     AccessRules, Admission, Duration, Endpoint, Entropy, Instant, Item, KeyId, Now, RealmId,
-    Sources, StationEndpoint, StationLimits, StationRef, WallMs,
+    Sources, StationEndpoint, StationLimits, StationRef, WallMs, backbone,
 };
 
 const HERE: [u8; 4] = [127, 0, 0, 1];
@@ -50,6 +50,7 @@ struct Scene {
     is_full: bool,
     /// What the station has written to connections without a node.
     written: Vec<u8>,
+    shut: Vec<ConnectionId>,
     closed: Vec<ConnectionId>,
     dials: Vec<(ConnectionId, String, u16)>,
     watches: Vec<(ConnectionId, Interest)>,
@@ -68,6 +69,7 @@ impl Scene {
             nodes: BTreeMap::new(),
             is_full: false,
             written: Vec::new(),
+            shut: Vec::new(),
             closed: Vec::new(),
             dials: Vec::new(),
             watches: Vec::new(),
@@ -136,6 +138,7 @@ impl Scene {
                     self.station.wrote(now, id, count);
                     writes += 1;
                 }
+                Step::Shutdown(id) => self.shut.push(id),
                 Step::Close(id) => self.closed.push(id),
                 Step::Dial(id, host, port) => self.dials.push((id, host.into(), port)),
                 Step::Watch(id, interest) => self.watches.push((id, interest)),
@@ -379,7 +382,7 @@ fn finishing_answers_what_is_being_stored_and_then_closes_everything() {
     // The goodbye has a second to arrive, because this node does not close its socket.
     scene.nodes.clear();
     scene.run_for(Duration::from_millis(999));
-    assert!(!scene.has_finished);
+    assert!(scene.shut == [node] && !scene.has_finished);
     scene.run_for(Duration::from_millis(1));
     scene.serve(&mut store);
     assert!(scene.has_finished && scene.closed.ends_with(&[node]));
@@ -422,26 +425,23 @@ fn a_failed_dial_is_closed_and_repeated_at_the_peers_latest_address() {
 }
 
 #[test]
-fn the_dial_of_a_removed_peer_never_counts_for_the_next_one() {
-    let (old, new) = (key(2).node_id(), key(3).node_id());
-    let mut scene = Scene::new(open().peer(old, "old.example", 1));
+fn a_connection_to_a_peer_that_was_removed_during_its_dial_is_closed() {
+    let peer = key(2).node_id();
+    let mut scene = Scene::new(open().plain().peer(peer, "127.0.0.1", 1));
     scene.settle();
     let (stale, ..) = scene.dials.pop().unwrap();
-    assert!(scene.station.remove_peer(START, old));
-    assert_eq!(
-        scene.station.add_peer(START, new, "new.example", 2),
-        Ok(true)
-    );
-    scene.settle();
-    assert_eq!((scene.dials.len(), &scene.closed[..]), (1, &[stale][..]));
+    assert!(scene.station.remove_peer(START, peer));
     scene.station.connected(START, stale);
-    scene.settle();
-    assert!(scene.written.is_empty());
+    scene.run_for(Duration::from_secs(30));
+    assert_eq!(scene.closed, [stale]);
+    assert!(scene.written.is_empty() && scene.dials.is_empty());
 }
 
 #[test]
 fn the_requests_to_a_backbone_reach_the_driver() {
     let mut scene = Scene::new(open().configure(|it| it.backbone("test", [realm()], 1 << 20)));
+    let following = backbone::Event::Following { realm: realm() };
+    (scene.station.station_mut()).handle_backbone(START, following);
     let node = scene.join(2);
     scene.read(node);
     assert!(matches!(scene.requests[..], [Store::Backbone(_), ..]));

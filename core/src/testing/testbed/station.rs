@@ -76,6 +76,7 @@ impl StationDriver {
                     steps.push(endpoint::Step::Other(Action::Report(report)));
                 }
                 Step::Report(_) | Step::Store(Store::Backbone(_)) => {}
+                Step::Shutdown(id) => wires.shut_down(process.sockets[&id]),
                 Step::Store(Store::Log(realm, request)) => {
                     self.requests.push(now.mono, (realm, request));
                 }

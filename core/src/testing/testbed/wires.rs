@@ -198,6 +198,11 @@ impl Wires {
 
     pub(super) fn close(&mut self, socket: Socket) {
         self.ends.remove(&socket);
+        self.shut_down(socket);
+    }
+
+    /// Ends the stream that a socket sends.
+    pub(super) fn shut_down(&mut self, socket: Socket) {
         if let Some(far) = self.ends.get_mut(&socket.far_end()) {
             let closed_at = *far.closed_at.get_or_insert(self.time);
             let arrival = closed_at.saturating_add(far.delay);

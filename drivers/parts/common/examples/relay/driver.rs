@@ -37,6 +37,7 @@ pub(crate) fn run(
                     }
                 }
             }
+            Step::Shutdown(id) => sockets.shut_down(id),
             Step::Close(id) => sockets.close(id),
             // The stores block this loop. A busy station gives each of them a thread.
             Step::Store(Store::Log(realm, request)) => {

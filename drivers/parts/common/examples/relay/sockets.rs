@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::SocketAddr;
+use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -137,6 +137,13 @@ impl Sockets {
             Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(0),
             written => written,
         }
+    }
+
+    /// If this fails, so does the next read.
+    pub(crate) fn shut_down(&self, id: ConnectionId) {
+        self.stream(id)
+            .and_then(|it| it.shutdown(Shutdown::Write))
+            .ok();
     }
 
     pub(crate) fn close(&mut self, id: ConnectionId) {
