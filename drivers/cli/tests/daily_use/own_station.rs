@@ -17,7 +17,7 @@ fn relay(site: &Site, address: &str, realm: &str) -> Process {
     site.shell(&line).awaits("listening on")
 }
 
-/// Returns a station that admits any node to this realm, and its address.
+/// Returns a station that keeps this realm and admits any node, and its address.
 fn open_relay(site: &Site, realm: &str) -> (Process, String) {
     std::fs::create_dir(site.folder.join("relay")).unwrap();
     site.keygen("relay/station.key");
@@ -33,15 +33,13 @@ fn the_loop_of_the_example_has_at_most_100_lines() {
 }
 
 #[test]
-fn the_example_serves_only_its_realm_and_drains_when_it_is_told_to_stop() {
+fn the_example_relays_a_fact_and_drains_when_it_is_told_to_stop() {
     let site = Site::new();
     let (station, address) = open_relay(&site, "demo");
     let reader = site.start(&format!("sub demo/a --from open --station {address}"));
     let reader = reader.awaits("carried by");
     site.start(&format!("pub demo/a -m hello --station {address}"))
         .exits(0);
-    let other = site.start(&format!("pub other/a -m hello --station {address}"));
-    other.exits(4).logged("not_allowed");
 
     let reader = reader.awaits("hello");
     station.feed("\n").exits(0);
@@ -53,24 +51,11 @@ fn the_example_serves_only_its_realm_and_drains_when_it_is_told_to_stop() {
 fn the_example_passes_every_conformance_case_of_a_station_over_tls() {
     let site = Site::new();
     let (_station, address) = open_relay(&site, "conformance");
-    let verdicts = |address: &str| {
-        let run = site
-            .start(&format!("conformance --seed=1 --station {address}"))
-            .exits(0);
-        run.out() + &run.err()
-    };
-    let own = verdicts(&address);
-    assert!(own.contains(" ok\n"), "{own}");
-
-    let flags =
-        "--listen tls://127.0.0.1:0 --admit conformance=open --data data --keep conformance";
-    let command = site
-        .start(&format!("station {flags}"))
-        .awaits("listening on");
-    let expected = verdicts(&address_of(&command));
-    let passed = |report: &str| report.matches(" ok\n").count();
-    assert_eq!(passed(&own), passed(&expected), "{own}{expected}");
-    println!("{own}");
+    let run = site.start(&format!("conformance --seed=1 --station {address}"));
+    let report = run.exits(0).out();
+    // A case that does not apply would also exit with 0.
+    assert!(report.contains("history_to_live"), "{report}");
+    assert!(report.lines().all(|it| it.ends_with(" ok")), "{report}");
 }
 
 #[test]
@@ -108,17 +93,23 @@ fn as_an_untrusted_relay_it_carries_sealed_facts_and_keeps_them_and_a_revocation
     // This sends SIGKILL. While `up` is stopped, only the relay's disk knows of the revocation.
     drop(first);
     up.running.signal("-STOP");
-    let _second = relay(&site, &at, &trust);
-    let stranger = run("sub demo/acme/news --from open", "eve");
-    stranger.awaits("not_allowed");
-    let member = run("sub demo/acme/news --from open", "bob").awaits("carried by");
-    assert!(!member.err().contains("not_allowed"));
+    let second = relay(&site, &at, &trust);
+    let address = between(&second.out(), "listening on ", "\n");
+    let without_keys = |name: &str| {
+        site.start(&format!(
+            "sub demo/news --from open --station {address} --key {name}/node.key"
+        ))
+    };
+    without_keys("eve").awaits("not_allowed");
+    without_keys("bob").awaits("carried by");
     up.running.signal("-CONT");
 
     let replay = run(&format!("{read} --since start"), "bob").exits(0);
     assert_eq!(replay.out(), facts);
-    assert!(!replay.err().contains("gap"), "{}", replay.err());
+    replay.logged("missing 0, gaps 0");
     run("pub demo/acme/other -m late", "eve").exits(4);
+    let other = format!("pub other/a -m hello --station {address} --key bob/node.key");
+    site.start(&other).exits(4).logged("not_allowed");
     site.shell("grep -r -q 'in secret' relay").exits(1);
 }
 

@@ -1,4 +1,4 @@
-//! A station on plain sockets, with TLS and with its log and its records on disk. It serves one
+//! A station on plain sockets, with TLS and with its log and its records on disk. It keeps one
 //! realm, and can be the untrusted relay of `tidings up`.
 //!
 //! `driver.rs` has its loop, `sockets.rs` its poller, and this file its settings. Start
@@ -11,7 +11,7 @@
 //!     relay 127.0.0.1:7401 demo=KEY_ID
 //! ```
 //!
-//! It reads nothing else from `station.toml`. With `demo=open`, any node may use the realm, as
+//! It reads nothing else from `station.toml`. With `demo=open`, any node may use any realm, as
 //! `tidings conformance --station` needs. To drain the station, press Enter.
 
 mod driver;
@@ -38,7 +38,7 @@ fn main() -> Result<()> {
     let (name, realm_key) = realm.rsplit_once('=').ok_or(USAGE)?;
     let (folder, realm) = (Path::new(folder), RealmId::of_name(name));
     let rules = match realm_key {
-        "open" => AccessRules::default().admit(realm, Admission::Open),
+        "open" => AccessRules::default().admit_by_default(Admission::Open),
         key => AccessRules::default()
             .trust(realm, key.parse()?)
             .admit(realm, Admission::Members)
