@@ -10,7 +10,19 @@ pub use crate::endpoint::requests::{Coverage, coverage, needs_resolver};
 pub use crate::endpoint::waits::{called_at, expect_waiting_calls, expects_keys, waiting};
 pub use crate::reader::peer_wait::peer_patience;
 pub use crate::station::driver_calls::{drill, is_drill, is_slow_responder};
+pub use crate::station_endpoint::limiter::{Limiter, Permit};
 pub use crate::wire::wrapper::unwrap_position;
+
+/// The syntax of addresses.
+pub mod address {
+    pub use crate::endpoint::address::*;
+}
+
+/// The parts of an invitation, for the drivers' own settings.
+#[cfg(feature = "invitation")]
+pub mod invitation {
+    pub use crate::endpoint::invitation::{Invitation, KEY_HEAD, parse_seed};
+}
 
 /// What the NATS driver and `tidings data` need, beyond [`crate::backbone`].
 pub mod backbone {
@@ -32,7 +44,6 @@ pub mod endpoint {
     pub use crate::client::config::RESEND_FOR;
     pub use crate::endpoint::plumbing::Plumbing;
     pub use crate::endpoint::settings::{Resolve, address, resolve_with, settings};
-    pub use crate::link::growth::LONGEST as LONGEST_TIMEOUT;
     pub use crate::pump::parts::Event;
     pub use crate::tls::timeout::HANDSHAKE_TIMEOUT;
 }

@@ -66,7 +66,7 @@ fn random_faults_leave_the_cuts_and_stops_of_the_test_alone() {
     bed.run_for(20 * MINUTE);
     bed.stop_faults();
     bed.run_for(MINUTE);
-    assert_eq!(links(&mut bed, cut), []);
+    assert_eq!(links(&mut bed, cut), [0; 0]);
     let renewed = links(&mut bed, free);
     assert!(renewed.len() > 5 && !renewed.contains(&1), "{renewed:?}");
 }

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use tidings::crypto::SecretKey;
 use tidings::internal::endpoint::RESEND_FOR;
+use tidings::internal::invitation::Invitation;
 use tidings::tls::NodeKey;
 use tidings::{ClientConfig, ClientLimits, Group, KeyId, NodeId, RealmId, topic};
-use tidings_json::Invitation;
 
 use super::grants::GrantSource;
 use super::group_keys::load_group_keys;

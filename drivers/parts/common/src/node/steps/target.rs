@@ -10,8 +10,8 @@
 use std::path::{Path, PathBuf};
 
 use tidings::LinkError;
+use tidings::internal::invitation::Invitation;
 use tidings::tls::TlsFault;
-use tidings_json::Invitation;
 
 use super::grants::join_granted_group;
 use super::wait::{self, Wait};
