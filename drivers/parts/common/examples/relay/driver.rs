@@ -1,5 +1,6 @@
 use tidings::station_endpoint::{StationEndpoint, Step, Store};
-use tidings_common::{Clock, LogStore, RecordStore};
+use tidings_common::{Clock};
+use tidings_store::{LogStore, RecordStore};
 
 use crate::Result;
 use crate::sockets::{Event, Sockets};

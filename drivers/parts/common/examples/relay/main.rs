@@ -23,7 +23,8 @@ use mio::net::TcpListener;
 use tidings::station_endpoint::Settings;
 use tidings::{AccessRules, Admission, RealmId, StationEndpoint};
 use tidings_common::files::load_key;
-use tidings_common::{Clock, LogStore, RecordStore, generate_seeds};
+use tidings_common::{Clock, generate_seeds};
+use tidings_store::{LogStore, RecordStore};
 
 use crate::sockets::Sockets;
 
