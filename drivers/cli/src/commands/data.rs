@@ -74,7 +74,7 @@ pub(crate) enum DataCommand {
     },
 }
 
-#[derive(Clone, Copy, Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct UploadFlags {
     /// The size limit of each stream [default: the larger of its log's and its own]
     #[arg(long, value_name = "SIZE", value_parser = parse::size)]
@@ -85,6 +85,9 @@ pub(crate) struct UploadFlags {
     /// Upload a backup that was made while its backbone was away
     #[arg(long)]
     incomplete: bool,
+    /// Append the publications of another backup, after a gap
+    #[arg(long, value_name = "DIR", value_parser = parse::path_flag())]
+    followed_by: Option<PathBuf>,
 }
 
 /// Runs `tidings data backup`. The runtime only listens for signals, so that a backup that is

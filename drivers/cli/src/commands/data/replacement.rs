@@ -7,8 +7,6 @@
 //! stations, saves it and reserves the room, all of which `abandon` undoes. Only `begin` deletes
 //! the stream. `send` and `finish` then fill the new one and open it.
 
-use std::path::Path;
-
 use tidings::store::Retention;
 use tidings::{RealmId, WallMs};
 use tidings_nats::internal::{
@@ -57,16 +55,15 @@ pub(super) struct Replacement {
 
 impl Replacement {
     /// Checks that the log can be uploaded. Returns `None` if the stream has it and its saves.
-    /// `base` is the folder for saves, and `bookmark` that of the log's folder.
+    /// `bookmark` is that of the log's folder.
     pub(super) async fn plan(
         streams: &mut Streams,
         store: LogStore,
-        base: &Path,
+        saves: Saves,
         bookmark: Option<&Bookmark>,
         requested: Requested,
     ) -> Fallible<Option<Self>> {
         let realm = store.realm();
-        let saves = Saves::find(base, &streams.log_name(realm), realm)?;
         saves.names().for_each(|name| streams.add_save(realm, name));
         let (name, end) = name_and_end(&store);
         let target = streams.survey(realm, (&name, end), bookmark).await?;

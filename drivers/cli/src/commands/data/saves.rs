@@ -24,6 +24,8 @@ use crate::terminal::stderr::log;
 
 const PENDING: &str = "saved-for-upload";
 const UPLOADED: &str = "uploaded-saves";
+/// The name of the backup that `--followed-by` names. It sorts before those of all saves.
+const FIRST: &str = "0";
 
 /// An open save.
 pub(super) struct Save {
@@ -75,6 +77,16 @@ impl Saves {
             closed: None,
             written: None,
         })
+    }
+
+    /// Treats the log in another backup's folder `data` as the oldest save, which stays there.
+    pub(super) fn begin_with(&mut self, data: &Path) {
+        self.found.insert(FIRST.to_owned(), data.to_owned());
+    }
+
+    /// The names and the folders of the saves that wait in `pending`.
+    fn own(&self) -> impl Iterator<Item = (&String, &PathBuf)> {
+        (self.found.iter()).filter(|(_, folder)| folder.starts_with(&self.pending))
     }
 
     /// Oldest first.
@@ -150,7 +162,7 @@ impl Saves {
 
     /// Moves the saves aside once the stream has them, and tells the operator when they may go.
     pub(super) fn set_aside(&self) {
-        if !self.found.is_empty() {
+        if self.own().next().is_some() {
             let folder = match self.move_all() {
                 Ok(()) => &self.uploaded,
                 Err(_) => &self.pending,
@@ -165,7 +177,7 @@ impl Saves {
     /// The newest save moves last, because a repeated upload knows the finished stream by its name.
     fn move_all(&self) -> io::Result<()> {
         fs::create_dir_all(&self.uploaded)?;
-        for (name, folder) in &self.found {
+        for (name, folder) in self.own() {
             let kept = self.uploaded.join(name);
             if !kept.try_exists()? {
                 fs::rename(folder, kept)?;

@@ -29,7 +29,7 @@ use tokio::time::sleep;
 
 use super::progress::show_progress;
 use super::replacement::{Replacement, Requested};
-use super::saves;
+use super::saves::{self, Saves};
 use super::sending::{Fallible, INTERRUPTED, now};
 use super::source::BackboneArgs;
 use super::{UploadFlags, lacks};
@@ -110,6 +110,8 @@ async fn upload(
         data::backup(&data, &copy, show_progress("copying"))?;
         data = copy;
     }
+    let later = (flags.followed_by.as_deref()).map(|dir| find_later(dir, settings));
+    let later = later.transpose()?;
     let (stores, mut records) = open_stores(&data, settings)?;
     add_revocations(folder, &mut records);
     check_kept_values(&stores, settings, flags.drop_kept_values)?;
@@ -129,8 +131,15 @@ async fn upload(
     let (mut plans, base) = (Vec::new(), is_writable.then(|| folder.path()));
     for store in stores {
         let (realm, base) = (store.realm(), base.unwrap_or_else(|| Path::new(".")));
+        let mut saves = Saves::find(base, &streams.log_name(realm), realm)?;
+        if let Some(later) = later
+            .as_ref()
+            .filter(|data| realms_in(data).contains(&realm))
+        {
+            saves.begin_with(later);
+        }
         let requested = requested(realm, settings, flags.keep_bytes);
-        let plan = Replacement::plan(&mut streams, store, base, bookmarks.get(realm), requested);
+        let plan = Replacement::plan(&mut streams, store, saves, bookmarks.get(realm), requested);
         match interruptible(plan).await? {
             Some(plan) => plans.push(plan),
             None => log(format_args!(
@@ -304,6 +313,12 @@ fn find_data(dir: &Path, settings: &StationPart) -> Fallible<PathBuf> {
     Ok(data.ok_or_else(|| format!(
         "it has neither {RECORDS_FILE} nor a log. name a data folder, the folder of up, or a complete backup"
     ))?)
+}
+
+/// The data folder of the backup that `--followed-by` names.
+fn find_later(dir: &Path, settings: &StationPart) -> Fallible<PathBuf> {
+    let found = check_complete(dir, false).and_then(|()| find_data(dir, settings));
+    Ok(found.map_err(|why| format!("--followed-by {}: {why}", dir.display()))?)
 }
 
 /// Opens the logs of the data folder, and reads its records.

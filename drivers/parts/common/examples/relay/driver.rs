@@ -1,5 +1,5 @@
 use tidings::station_endpoint::{StationEndpoint, Step, Store};
-use tidings_common::{Clock};
+use tidings_common::Clock;
 use tidings_store::{LogStore, RecordStore};
 
 use crate::Result;

@@ -149,15 +149,12 @@ fn the_advice_after_the_recipe_for_a_refusal_keeps_a_revoked_member_out() {
     publish(&hosts.site, "alice", "-m before").exits(0);
     hosts.site.start("data backup team good").exits(0);
     hosts.invite("team --revoke eve");
+    publish(&hosts.site, "alice", "-m between").exits(0);
     hosts.ups[0].take().unwrap().stops("-TERM", 0);
 
     let site = &hosts.site;
     site.start("data backup team now").exits(0);
-    let save_present_stream = r#"for log in now/data/*.sqlite; do
-        save=good/saved-for-upload/tidings_second_log_$(basename "$log" .sqlite)/0
-        mkdir -p "$save" && cp "$log" "$save"; done"#;
-    site.start_script(save_present_stream).exits(0);
-    let upload = site.start("data upload good --backbone-name second");
+    let upload = site.start("data upload good --followed-by now --backbone-name second");
     let log = upload.exits(0).logged("up good. a backup readmits").err();
     let (_, advice) = log.split_once(" up DIR").unwrap();
     let flags = advice.lines().next().unwrap();
@@ -166,4 +163,7 @@ fn the_advice_after_the_recipe_for_a_refusal_keeps_a_revoked_member_out() {
     let _up = up(site, &format!("team{flags}"));
     publish(site, "alice", "-m after").exits(0);
     publish(site, "eve", "-m after").exits(4);
+    let read = replay(site, "--since start").exits(1).logged("gap");
+    assert_eq!(read.out(), "before\nbetween\nafter\n");
+    site.start("data check now").exits(0);
 }
