@@ -54,7 +54,8 @@ def check_position(writer: Path, reader: Path) -> None:
 def invite_device(scene: Scene) -> str:
     """Returns the arguments of the valve."""
     node = scene.keygen(CURRENT, "device.key")
-    invitation = json.loads(scene.run(CURRENT, f"invite team device --id {node} --json"))
+    scene.write("device.json", scene.run(CURRENT, f"invite team device --id {node} --json"))
+    invitation = json.loads(scene.read("device.json"))
     return f"device.key {invitation['stations'][0]} {invitation['trust'][0]} {invitation['grant']}"
 
 
