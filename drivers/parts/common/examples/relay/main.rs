@@ -7,8 +7,8 @@
 //! ```sh
 //! tidings invite team relay --station 127.0.0.1:7401 --untrusted
 //! grep trust relay/station.toml    # shows demo=KEY_ID
-//! cargo run -p tidings-common --features files,log-store,store --example relay -- \
-//!     relay 127.0.0.1:7401 demo=KEY_ID
+//! cargo run -p tidings-common --features files,log-store,tidings-store/store \
+//!     --example relay -- relay 127.0.0.1:7401 demo=KEY_ID
 //! ```
 //!
 //! It reads nothing else from `station.toml`. With `demo=open`, any node may use any realm, as
