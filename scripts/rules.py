@@ -17,7 +17,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 LIVE = ROOT / "vectors/conformance/live"
-REVIEWED = LIVE / "reviewed.json"
+REVIEWED = LIVE / "reviewed.lock"
 # The sections of a node's profiles. The tables of section 10 generate `codes.json` themselves.
 SECTIONS = r"[1-9]|3\.\d|6\.[3-7]|8\.\d|9\.(?:[1-58]|10|11)"
 PROGRAM = ["--", "program", "{port}"]
