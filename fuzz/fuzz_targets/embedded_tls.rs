@@ -94,7 +94,7 @@ fn run(piece: usize, (changed_write, place, new): (u8, usize, &[u8])) {
     );
     assert!(pongs.len() <= most.into(), "a changed record was read");
     assert!(
-        is_changed || pongs.len() == PINGS.into(),
+        is_changed || pongs.len() == usize::from(PINGS),
         "a ping has no answer"
     );
 }

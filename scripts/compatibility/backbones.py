@@ -7,9 +7,7 @@ from pathlib import Path
 
 from formats import expect_format, expect_layout
 from history import ALL, EXPORT, KEEP, UP, member
-from release import (
-    DIRECTIONS,
-)
+from release import DIRECTIONS, RELEASED
 from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, shifted_clock
 from terms import start_up
 
