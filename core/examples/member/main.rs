@@ -1,4 +1,5 @@
-//! A member of a private realm that needs only this crate, with the features `invitation` and `tls`.
+//! A member of a private realm that needs only this crate, with the features `invitation` and
+//! `tls`.
 //!
 //! `driver.rs` has its loop, `system.rs` its clocks, socket and files, and `invitation.rs` its
 //! settings. Start `tidings up team --group demo/acme --listen tls://127.0.0.1:7400`, and then run:

@@ -7,7 +7,8 @@
 //!
 //! A common path must use [`Optional::get`], and do without the part what it would do with an empty
 //! one. The part's own public calls may use its [`state`](Optional::state) directly, because a
-//! program that makes them has asked for the part. `drivers/embedded/firmware/run` checks the result.
+//! program that makes them has asked for the part. `drivers/embedded/firmware/run` checks the
+//! result.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,5 +1,5 @@
-//! `Step`, the instruction that a station's endpoint returns to its *driver*, the code that owns the
-//! sockets, the clocks and the disk.
+//! `Step`, the instruction that a station's endpoint returns to its *driver*, the code that owns
+//! the sockets, the clocks and the disk.
 
 use core::fmt;
 use core::net::IpAddr;
