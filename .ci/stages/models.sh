@@ -3,7 +3,7 @@
 # The generator runs in a copy, because cargo rebuilds the command after any write to a vector.
 vectors() {
     rm -rf "$target/vectors"
-    cp -r vectors "$target/vectors"
+    cp -rL vectors "$target/vectors"
     python3 "$target/vectors/generate.py"
     diff -ru vectors "$target/vectors" || { echo "run python3 vectors/generate.py"; return 1; }
     local stray
