@@ -195,6 +195,11 @@ impl<T> Connection<T> {
         if pause {
             return Ok(NextFrame::Stop(Intake::Paused));
         }
+        // The transport must acknowledge this input, and a node's probe can carry that. It goes
+        // ahead of the frame, so that its place does not depend on where the input was cut.
+        if self.link.settings.role == Role::Node {
+            self.add_probe_to_packet(now);
+        }
         match next_frame(input, self.link.frame_cap())? {
             FrameSplit::Frame { body, taken } => {
                 self.last_received = Some(now);
@@ -206,10 +211,6 @@ impl<T> Connection<T> {
                     slow.handle_partial(&mut self.link);
                 }
                 self.link.handle_partial(now.mono, buffered > 0);
-                // The transport must acknowledge this input, and a node's probe can carry that.
-                if self.link.settings.role == Role::Node {
-                    self.add_probe_to_packet(now);
-                }
                 let whole = buffered + missing;
                 Ok(NextFrame::More { whole })
             }
