@@ -42,6 +42,7 @@ pub(crate) mod limiter;
 mod peers;
 mod settings;
 mod step;
+mod table;
 
 use alloc::collections::VecDeque;
 use alloc::string::String;
@@ -128,12 +129,13 @@ impl StationEndpoint {
         }
         let links = config.limits().links;
         let limiter = Limiter::new(settings.limits, links, config.max_connections() - links);
+        let connections = Connections::new(limiter, &mut seed.fork("connections"));
         Ok(Self {
             tls: tls.transpose()?,
             kept: config.kept_realms().collect(),
             station: Station::new(config, seed, entropy, now),
             random_source: settings.random_source,
-            connections: Connections::new(limiter),
+            connections,
             peers,
             last_id: 0,
             dropped: VecDeque::new(),

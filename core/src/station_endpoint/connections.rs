@@ -14,9 +14,11 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::limiter::{Limiter, Permit};
+use super::table::Table;
 use super::{ConnectionId, Interest};
 use crate::base::deadlines::Deadlines;
-use crate::collections::btree::BTreeMap;
+use crate::base::rng::Rng;
+use crate::collections::arena::ArenaMap;
 use crate::pump::transport::Transport;
 use crate::tls::{TlsFault, TlsFaults};
 use crate::{Duration, Instant, LinkId, Now, Station};
@@ -53,19 +55,19 @@ struct Connection {
 pub(super) struct Connections {
     pub(super) limiter: Limiter,
     pub(super) faults: TlsFaults,
-    open: BTreeMap<ConnectionId, Box<Connection>>,
-    links: BTreeMap<LinkId, ConnectionId>,
+    open: Table<Box<Connection>>,
+    links: ArenaMap<LinkId, ConnectionId>,
     queue: VecDeque<ConnectionId>,
     timers: Deadlines<ConnectionId>,
 }
 
 impl Connections {
-    pub(super) fn new(limiter: Limiter) -> Self {
+    pub(super) fn new(limiter: Limiter, rng: &mut Rng) -> Self {
         Self {
             limiter,
             faults: TlsFaults::default(),
-            open: BTreeMap::new(),
-            links: BTreeMap::new(),
+            open: Table::new(rng),
+            links: ArenaMap::default(),
             queue: VecDeque::new(),
             timers: Deadlines::default(),
         }
@@ -78,7 +80,9 @@ impl Connections {
         transport: Transport<Station>,
         permit: Option<Permit>,
     ) {
-        self.links.extend(transport.link().map(|link| (link, id)));
+        if let Some(link) = transport.link() {
+            self.links.insert(link, id);
+        }
         let connection = Connection {
             transport,
             permit,
@@ -94,7 +98,7 @@ impl Connections {
 
     /// Queues a visit, and returns the connection's transport.
     pub(super) fn wake(&mut self, id: ConnectionId) -> Option<&mut Transport<Station>> {
-        let connection = self.open.get_mut(&id)?;
+        let connection = self.open.get_mut(id)?;
         if !core::mem::replace(&mut connection.is_queued, true) {
             self.queue.push_back(id);
         }
@@ -102,7 +106,7 @@ impl Connections {
     }
 
     pub(super) fn wake_link(&mut self, link: LinkId) -> Option<&mut Transport<Station>> {
-        self.wake(*self.links.get(&link)?)
+        self.wake(*self.links.get(link)?)
     }
 
     /// Returns whether these bytes have completed the TLS handshake.
@@ -122,7 +126,7 @@ impl Connections {
             return false;
         };
         self.links.insert(link, id);
-        if let Some(permit) = self.open.get_mut(&id).and_then(|it| it.permit.as_mut()) {
+        if let Some(permit) = self.open.get_mut(id).and_then(|it| it.permit.as_mut()) {
             self.limiter.finish_handshake(permit);
         }
         true
@@ -131,7 +135,7 @@ impl Connections {
     pub(super) fn handle_timeout(&mut self, now: Instant) {
         while let Some(id) = self.timers.pop_due(now) {
             self.wake(id);
-            if let Some(connection) = self.open.get_mut(&id) {
+            if let Some(connection) = self.open.get_mut(id) {
                 (connection.timer, connection.transport.is_full) = (None, false);
             }
         }
@@ -152,7 +156,7 @@ impl Connections {
         now: Now,
         id: ConnectionId,
     ) -> Option<Visit> {
-        let connection = &mut **self.open.get_mut(&id)?;
+        let connection = &mut **self.open.get_mut(id)?;
         connection.is_queued = false;
         connection.check_handshake(station, &mut self.limiter, now);
         let transport = &mut connection.transport;
@@ -202,10 +206,10 @@ impl Connections {
 
     /// Removes a connection without telling the station.
     pub(super) fn remove(&mut self, id: ConnectionId) -> Option<Transport<Station>> {
-        let connection = *self.open.remove(&id)?;
+        let connection = *self.open.remove(id)?;
         self.timers.cancel(connection.timer, id);
         if let Some(link) = connection.transport.link() {
-            self.links.remove(&link);
+            self.links.remove(link);
         }
         if let Some(permit) = connection.permit {
             self.limiter.release(permit);
@@ -214,11 +218,11 @@ impl Connections {
     }
 
     pub(super) fn output(&self, id: ConnectionId) -> &[u8] {
-        self.open.get(&id).map_or(&[], |it| it.transport.output())
+        self.open.get(id).map_or(&[], |it| it.transport.output())
     }
 
     pub(super) fn contains(&self, id: ConnectionId) -> bool {
-        self.open.contains_key(&id)
+        self.open.get(id).is_some()
     }
 
     pub(super) fn is_empty(&self) -> bool {
