@@ -15,9 +15,10 @@ pub const ROOM: Duration = Duration::from_secs(30);
 /// link within this time.
 pub const FINISH: Duration = Duration::from_secs(60);
 
-/// How long a node waits for a station or for keys: as long as it resends.
+/// How long a node waits for a station or for keys: as long as it resends. A node that does not
+/// resend still needs time for its first link and its first keys.
 pub fn patience(client: &Client) -> Duration {
-    client.resends_for().unwrap_or_default()
+    client.resends_for().unwrap_or(ONE_PULL)
 }
 
 /// What a refused publication can wait for.

@@ -65,6 +65,15 @@ async fn an_unknown_outcome_is_an_error_of_send_and_of_finish() {
 }
 
 #[tokio::test]
+async fn a_node_that_does_not_resend_waits_for_its_first_link() {
+    let station = station().start().await.unwrap();
+    let settings = NodeSettings::new(key(2)).resend_for(Duration::ZERO);
+    let settings = settings.station(&station.address()).unwrap();
+    let node = Node::open(settings).await.unwrap();
+    node.send(TOPIC, &1).await.unwrap();
+}
+
+#[tokio::test]
 async fn an_address_without_a_scheme_is_no_path() {
     let (station, _) = open().await;
     let port = station.address().rsplit(':').next().unwrap().to_owned();
