@@ -76,7 +76,7 @@ pub(crate) struct UpArgs {
     #[arg(long, value_name = "PREFIX", value_parser = parse_group)]
     group: Option<String>,
     /// How long sealed history stays readable, in this run and later ones, such as 30d, or log to
-    /// follow --keep [default: log in a new folder, otherwise an hour or the time of the last run]
+    /// follow --keep [default: log in a new folder, otherwise 70m or the time of the last run]
     #[arg(long, value_name = "TIME", value_parser = KeepKeys::parse)]
     keep_keys: Option<KeepKeys>,
     /// From now on, derive the group's keys from the secret DIR/distributor.key.secret, so that any

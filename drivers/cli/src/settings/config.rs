@@ -69,6 +69,13 @@ impl Config {
         prepared::parse(file, &text, |text| {
             tomlfile::parse(file, text, |top, context| {
                 let mut config = Self::read(file, top, context);
+                if text.trim().is_empty() {
+                    context.report_at(
+                        0,
+                        "",
+                        "the file is empty. tidings config example prints one",
+                    );
+                }
                 if context.faults.is_empty() {
                     check_start(&mut config.station, context);
                 }

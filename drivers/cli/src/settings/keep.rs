@@ -30,7 +30,8 @@ pub(super) const NOT_ON_BACKBONE: &str = "a backbone cannot keep last values bey
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct KeepSettings {
     /// Store a realm's publications in the --data folder or on the backbone, such as demo,
-    /// demo=7d or demo=forever; repeatable [default age: 24h, or the log's longer one]
+    /// demo=7d or demo=forever; repeatable [default age: 24h, 7d in a new folder of up, or the
+    /// log's longer one]
     #[arg(long, value_name = "REALM[=AGE]", value_parser = parse_kept)]
     pub(crate) keep: Vec<Kept>,
     /// The size limit of a kept realm [default: 4GiB or the log's larger one, and no limit on a

@@ -107,6 +107,14 @@ fn errors_name_key_file_and_line_and_prevent_the_start() {
 }
 
 #[test]
+fn an_empty_file_fails_the_check() {
+    let file = write(&folder("empty"), "station.toml", "\n");
+    let checked = run(&["config", "check", &file]);
+    assert_eq!(checked.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&checked.stderr).contains("the file is empty"));
+}
+
+#[test]
 fn a_key_file_that_others_may_read_is_refused_at_its_line() {
     use std::os::unix::fs::PermissionsExt;
     let folder = folder("open-key");

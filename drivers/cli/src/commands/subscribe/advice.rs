@@ -58,7 +58,7 @@ impl Advice {
             );
             if matches!(args.from[..], [Source::Org(_)]) {
                 log(
-                    "hint: org:NAME admits only delegates, and tidings invite makes none. in a realm of tidings up, use --from members",
+                    "hint: org:NAME admits only delegates, and tidings invite makes none. in a realm of tidings up, use --from invited",
                 );
             }
         }
