@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidings::code::{CloseReason, OutcomeCode};
-use tidings::crypto::{Profile, SignError, Signer};
 use tidings::wire::capability::BATCH;
 use tidings::wire::{self, Frame, Phase, Publication};
 use tidings::{
@@ -13,7 +12,9 @@ use tidings::{
 };
 use tidings_sim::FAKE_PROFILE;
 
-use crate::common::{self, Far, TOPIC, at, base_config, counter, move_to, realm, signer};
+use crate::common::{
+    self, Far, TOPIC, Unreliable, at, base_config, counter, move_to, realm, signer,
+};
 
 const MAX_FRAME: u32 = 32 * 1024;
 
@@ -159,6 +160,34 @@ fn large_batches_verify_across_reused_buffers() {
 }
 
 #[test]
+fn a_long_publication_is_a_batch_of_two_even_if_it_is_alone() {
+    let mut client = common::client(signing().station(None));
+    let mut station = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |settings| {
+        settings.capabilities = BATCH;
+    });
+    for (lengths, counts) in [
+        (&[32_000][..], &[None][..]),
+        (&[32 * 1024], &[Some(2)]),
+        (&[900_000], &[Some(2)]),
+        (&[300_000, 1, 300_000], &[Some(3); 3]),
+        (&[900_000, 900_000, 1], &[Some(2); 3]),
+    ] {
+        for length in lengths {
+            client.publish(at(0), sized(*length)).expect("room");
+        }
+        let bodies = station.read(&mut client, at(0));
+        let sent = bodies.iter().map(|body| {
+            let Ok(Frame::Publish(frame)) = Frame::decode(body, Phase::Established) else {
+                panic!("not a publish frame");
+            };
+            let (opened, _) = Publication::open(frame.publication, FAKE_PROFILE).expect("valid");
+            opened.batch.map(|proof| proof.count())
+        });
+        assert_eq!(Vec::from_iter(sent), counts, "{lengths:?}");
+    }
+}
+
+#[test]
 fn a_batch_has_one_realm() {
     let mut node = Publisher::new(signing(), &[BATCH]);
     node.publish(2);
@@ -261,26 +290,6 @@ fn only_small_batched_publications_extend_the_window() {
         let mut node = Publisher::new(signing().limits(limits), &[bits]);
         let accepted = std::iter::from_fn(|| node.client.publish(at(0), sized(bytes)).ok());
         assert_eq!(accepted.count(), expected);
-    }
-}
-
-/// A signer that fails while its flag is set.
-struct Unreliable(Arc<AtomicBool>);
-
-impl Signer for Unreliable {
-    fn profile(&self) -> Profile {
-        FAKE_PROFILE
-    }
-
-    fn public_key(&self) -> [u8; 32] {
-        signer(1).public_key()
-    }
-
-    fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError> {
-        match self.0.load(Ordering::Relaxed) {
-            true => Err(SignError),
-            false => signer(1).sign(parts),
-        }
     }
 }
 

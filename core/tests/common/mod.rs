@@ -10,9 +10,12 @@
 pub mod pubsub;
 pub mod skip;
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use bytes::BytesMut;
 use tidings::code::ObjectFault;
-use tidings::crypto::Signer;
+use tidings::crypto::{Profile, SignError, Signer};
 use tidings::link::{HandshakeStep, Link, LinkSettings, PROBE_EVERY_MAX};
 use tidings::pump::Machine;
 use tidings::wire::{
@@ -23,7 +26,7 @@ use tidings::{
     LinkEvent, LinkId, NodeId, Notice, Now, OnFull, Question, RealmId, RunId, Seed, Sources,
     Station, StationConfig, StationRef, Subscribe, SubscriptionId, VerifyJob, WallMs,
 };
-use tidings_sim::{START, entropy, fake_signer};
+use tidings_sim::{FAKE_PROFILE, START, entropy, fake_signer};
 
 pub const TOPIC: &str = "weather/acme/app/days/measured_v1";
 /// The epoch of test publishers, earlier than any subscription.
@@ -630,6 +633,26 @@ pub fn move_to(machine: &mut dyn Machine, to: Now) {
 
 pub fn signer(seed: u64) -> impl Signer + Clone + core::fmt::Debug + 'static {
     fake_signer(seed)
+}
+
+/// A signer that fails while its flag is set.
+pub struct Unreliable(pub Arc<AtomicBool>);
+
+impl Signer for Unreliable {
+    fn profile(&self) -> Profile {
+        FAKE_PROFILE
+    }
+
+    fn public_key(&self) -> [u8; 32] {
+        signer(1).public_key()
+    }
+
+    fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError> {
+        match self.0.load(Ordering::Relaxed) {
+            true => Err(SignError),
+            false => signer(1).sign(parts),
+        }
+    }
 }
 
 pub fn id_of(signer: &dyn Signer) -> NodeId {

@@ -12,6 +12,8 @@ use bytes::Bytes;
 
 /// Allocators reuse smaller blocks themselves.
 const LARGE: usize = 32 * 1024;
+/// A full batch with its signatures. The buffer of a longer publication is not worth its memory.
+const LARGEST: usize = super::MAX_BATCH_BYTES + 64 * 1024;
 
 /// The default window holds eight full batches, and more when some are short.
 const MAX_BUFFERS: usize = 16;
@@ -23,7 +25,7 @@ pub(super) struct Buffers(VecDeque<Bytes>);
 impl Buffers {
     /// Returns the `len` bytes that `write` appends to an empty buffer.
     pub(super) fn fill(&mut self, len: usize, write: impl FnOnce(&mut Vec<u8>)) -> Bytes {
-        let is_large = len >= LARGE;
+        let is_large = (LARGE..=LARGEST).contains(&len);
         let unused = self.0.pop_front_if(|oldest| is_large && oldest.is_unique());
         let mut buffer = unused.map(Vec::from).unwrap_or_default();
         buffer.clear();
@@ -68,6 +70,7 @@ mod tests {
     fn only_a_few_large_buffers_are_kept() {
         let mut buffers = Buffers::default();
         fill(&mut buffers, LARGE - 1, 0);
+        fill(&mut buffers, LARGEST + 1, 0);
         assert!(buffers.is_empty());
         let _held = [(); 20].map(|()| fill(&mut buffers, LARGE, 0));
         assert_eq!(buffers.0.len(), MAX_BUFFERS);

@@ -11,7 +11,7 @@
 
 use alloc::vec::Vec;
 
-use super::signing::{MAX_MEMBER_BYTES, Outgoing, sign_draft};
+use super::signing::{Outgoing, sign_draft};
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Publishing, SendContext};
 use crate::api::action::Outcome;
@@ -224,7 +224,7 @@ impl Publishing {
             subkey,
             entropy: cx.entropy.draw_for_nonce(),
         });
-        let fits = len <= MAX_MEMBER_BYTES && self.loads.iter().all(|load| load.fits_batched(len));
+        let fits = self.loads.iter().all(|load| load.fits_batched(len));
         let object = if may_batch && fits {
             if !self.batch.has_room(request.realm, len) {
                 self.sign_batch(cx);

@@ -15,13 +15,14 @@ use core::task::Waker;
 use bytes::Bytes;
 
 use super::send::{Departure, SMALL_PAYLOAD, SealingKey, draft, limit_without_link, object_len};
-use super::signing::{MAX_MEMBER_BYTES, Outgoing, PendingBatch, sign_draft};
+use super::signing::{Outgoing, sign_draft};
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Publishing, SendContext};
 use crate::NodeId;
 use crate::api::error::Refusal;
 use crate::api::request::Publish;
 use crate::base::time::WallMs;
+use crate::client::batch::PendingBatch;
 use crate::client::config::{Batches, ClientConfig};
 use crate::client::types::{Numbered, Settled, StoredPublication};
 use crate::crypto::Seal;
@@ -105,7 +106,7 @@ impl Signing {
             subkey,
             entropy: cx.entropy.draw_for_nonce(),
         });
-        if cx.config.batches != Batches::Sign || len > MAX_MEMBER_BYTES {
+        if cx.config.batches != Batches::Sign {
             return sign_draft(&draft, seal.as_ref(), signer, len).or(Err(Refusal::Signer));
         }
         if !self.batch.has_room(draft.realm, len) {
