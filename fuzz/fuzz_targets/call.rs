@@ -2,7 +2,7 @@
 //! context, and so does its reply.
 //!
 //! Input: 104 bytes of context (realm, caller, target, deadline), then a message or a pull. The
-//! seeds hold one request per suite, which the Python model has sealed.
+//! seeds hold one request per suite and form, which the Python model has sealed.
 
 #![no_main]
 
@@ -17,8 +17,8 @@ use tidings_fuzz::decoders::{cbor, topic};
 static KEYS: LazyLock<[CallKey; 2]> = LazyLock::new(|| {
     [Suite::X25519, Suite::XWing].map(|suite| CallKey::derive(suite, &[0x11; 32]))
 });
-/// The first input that decrypted in each suite. No other input may.
-static GENUINE: [OnceLock<Vec<u8>>; 2] = [const { OnceLock::new() }; 2];
+/// The first input that decrypted in each suite and form. No other input may.
+static GENUINE: [[OnceLock<Vec<u8>>; 2]; 2] = [const { [const { OnceLock::new() }; 2] }; 2];
 
 fuzz_target!(|data: &[u8]| {
     let Some((head, payload)) = data.split_at_checked(104) else {
@@ -54,10 +54,16 @@ fuzz_target!(|data: &[u8]| {
         deadline: WallMs::new(u64::from_be_bytes(deadline.try_into().unwrap())),
     };
     let at = usize::from(suite == Suite::XWing);
-    if let Some((body, reply_key)) = KEYS[at].open(&context, enc, ct) {
+    let single = KEYS[at].open(&context, enc, ct);
+    let shared = KEYS[at].accept(&context, enc);
+    let forms = [single, shared.and_then(|it| it.open(&context, ct))];
+    for (opened, genuine) in forms.into_iter().zip(&GENUINE[at]) {
+        let Some((body, reply_key)) = opened else {
+            continue;
+        };
         // `key_id` only selects the key, so it is free to vary the reply.
         let bound = [head, id, procedure.as_bytes(), enc, ct].concat();
-        assert_eq!(*GENUINE[at].get_or_init(|| bound.clone()), bound);
+        assert_eq!(*genuine.get_or_init(|| bound.clone()), bound);
         assert_eq!(body, b"kettle");
         reply(&reply_key, key_id);
     }

@@ -79,7 +79,7 @@ def call() -> Iterator[bytes]:
     for entry in entries("calls"):
         if "hex" in entry:
             yield bytes(104) + bytes.fromhex(entry["hex"])
-        elif entry["name"] in ("suite_1", "suite_2"):
+        elif entry["name"] in ("suite_1", "suite_2", "suite_1_shared", "suite_2_shared"):
             request = {key: entry[key] for key in ("suite", "procedure")}
             request |= {key: bytes.fromhex(entry[key]) for key in ("id", "enc", "ct")}
             request |= {"kind": "request", "key_id": b"abcdefgh"}

@@ -59,6 +59,8 @@ enum QueuedFrame {
     Encoded(Vec<u8>),
     /// A publication, with its request id on this link. `Publishing` holds its bytes.
     Publish(Ticket, u64),
+    /// The place of a call message that awaits its signature, with its request id.
+    Reserved(u64),
 }
 
 /// The client's state for one link.
@@ -272,7 +274,7 @@ impl Links {
         // A station can answer a queued publication, which removes it from the window.
         let is_unsent = |frame: &QueuedFrame| match frame {
             QueuedFrame::Publish(_, id) => state.unanswered.contains(*id),
-            QueuedFrame::Encoded(_) => false,
+            QueuedFrame::Encoded(_) | QueuedFrame::Reserved(_) => false,
         };
         let unsent = state.queue.drain(..).filter(is_unsent).count();
         state.writing.clear();
@@ -343,6 +345,34 @@ impl Links {
         self.send_frame(link, frame, actions);
     }
 
+    /// Keeps the place of a request in the queue. [`fill`](Self::fill) must follow before the next
+    /// [`poll_transmit`](Self::poll_transmit).
+    pub(super) fn reserve(&mut self, now: Instant, link: LinkId, id: u64, actions: &mut Actions) {
+        if let Some(connection) = self.connections.get_mut(link).filter(|it| it.is_live()) {
+            watch_request(connection, now);
+            connection.state.queue.push_back(QueuedFrame::Reserved(id));
+            self.connections.mark_ready(link, actions);
+        }
+    }
+
+    /// Puts an encoded frame into each reserved place, and removes the places that get none.
+    pub(super) fn fill(&mut self, link: LinkId, frame_of: &mut dyn FnMut(u64) -> Option<Vec<u8>>) {
+        let Some(state) = self.state(link) else {
+            return;
+        };
+        state.queue.retain_mut(|queued| {
+            let QueuedFrame::Reserved(id) = *queued else {
+                return true;
+            };
+            let Some(bytes) = frame_of(id) else {
+                return false;
+            };
+            state.encoded_bytes += bytes.len();
+            *queued = QueuedFrame::Encoded(bytes);
+            true
+        });
+    }
+
     /// Queues a frame ahead of the publications. The link pauses if its station does not read.
     pub(super) fn send_urgent(&mut self, link: LinkId, frame: &Frame<'_>, actions: &mut Actions) {
         if let Some(connection) = self.connections.get_mut(link) {
@@ -407,7 +437,7 @@ impl Links {
                         *end = link.queued();
                     }
                 }
-                None => {}
+                Some(QueuedFrame::Reserved(_)) | None => {}
             }
         }
         let (head, more) = (out.len() - start, connection.finish_transmit());
@@ -418,7 +448,7 @@ impl Links {
     pub(super) fn next_publication(&self, link: LinkId) -> Option<Ticket> {
         match self.connections.get(link)?.state.queue.front()? {
             QueuedFrame::Publish(ticket, _) => Some(*ticket),
-            QueuedFrame::Encoded(_) => None,
+            QueuedFrame::Encoded(_) | QueuedFrame::Reserved(_) => None,
         }
     }
 

@@ -12,11 +12,13 @@
 //! the way must exceed the body by 3 KiB. A node retries for 2.5 s while a station's queue is full.
 //!
 //! The first call also subscribes to its answers and fetches the target's key, which adds two round
-//! trips. If a target's link has failed silently, calls to it time out until its station notices.
+//! trips. The calls of the next five minutes share one key exchange. If a target's link has failed
+//! silently, calls to it time out until its station notices.
 //!
-//! [`Message`], [`CallKey`], [`CallContext`] and [`ReplyKey`] implement the wire format.
-//! Applications do not need them.
+//! [`Message`], [`CallKey`], [`CallContext`], [`SharedContext`] and [`ReplyKey`] implement the wire
+//! format. Applications do not need them.
 
+mod exchange;
 mod message;
 mod seal;
 
@@ -27,10 +29,12 @@ use core::fmt;
 
 use bytes::Bytes;
 
+pub use self::exchange::Suite;
+pub(crate) use self::exchange::draw;
 pub use self::message::Message;
 pub(crate) use self::message::{MessageId, Response};
-pub use self::seal::{CallContext, CallKey, ReplyKey, Suite};
-pub(crate) use self::seal::{draw, key_id, seal_request};
+pub use self::seal::{CallContext, CallKey, ReplyKey, SharedContext};
+pub(crate) use self::seal::{SealedRequest, SharedSealer, seal_single, shared_id};
 use crate::base::time::{Duration, Instant};
 use crate::code::{PublishRefusal, SubscribeRefusal};
 use crate::collections::arena::arena_handle;

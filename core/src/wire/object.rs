@@ -27,6 +27,10 @@ pub const RECORD_LABEL: &str = "TIDINGS-RECORD-V1";
 pub const REQUEST_LABEL: &str = "TIDINGS-REQUEST-V1";
 /// The signature label for replies.
 pub const REPLY_LABEL: &str = "TIDINGS-REPLY-V1";
+/// The label of a context that the requests of one caller share.
+pub const SHARED_CONTEXT_LABEL: &str = "TIDINGS-SHARED-CONTEXT-V1";
+/// The label of the id by which such requests name their target's key.
+pub const SHARED_KEY_LABEL: &str = "TIDINGS-SHARED-KEY-V1";
 /// The signature label for grants.
 pub const GRANT_LABEL: &str = "TIDINGS-GRANT-V1";
 /// The signature label for passes.

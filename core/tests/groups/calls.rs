@@ -1,6 +1,8 @@
 //! Calls between real clients through real stations.
 
+mod batches;
 mod overload;
+mod sharing;
 pub(crate) mod tampering;
 
 use tidings::call::{Call, CallError, CallId, MAX_BODY, ServiceId, Suite};

@@ -3,17 +3,19 @@
 import aead
 import hpke
 from cast import ALICE, BOB, NOW, REALM
-from constants import K
 from family import Family
 from gen_batches import flip
 from gen_grants import grant
 from gen_layout import broken_maps, encode
-from model_calls import SUITES, context_of
+from model_calls import SUITES, shared_keys, single_keys
 from model_layout import with_hex
 from model_station import Json
 
 ID, IKM, RANDOM, NONCE = bytes(range(16)), b"\x11" * 32, b"\x22" * 32, b"\x33" * 12
+REQUEST_NONCE = b"\x55" * 12
 PROCEDURE = "acme/price_v1"
+# The kind of entry for each form of a request, and its part of the entry's name.
+FORMS = {"exchange": "", "shared_exchange": "_shared"}
 MESSAGES: dict[str, Json] = {
     "key_request": {"suite": 2},
     "key": {"suite": 1, "key": hpke.BASE_POINT},
@@ -27,10 +29,14 @@ def family() -> Family:
     messages(f)
     pulls(f)
     for suite in SUITES:
-        exchanges(f, suite)
+        f.accept(f"suite_{suite}_key", {"kind": "key", "suite": suite, "ikm": IKM.hex()})
+        for kind in FORMS:
+            exchanges(f, kind, suite)
     # A point of small order gives a shared secret that everybody knows.
-    weak = exchange(1, hpke.X25519(IKM).combine(bytes(32), bytes(32)), bytes(32))
-    f.refuse("suite_1_enc_of_small_order", with_hex(weak), "bad_request")
+    weak = hpke.X25519(IKM).combine(bytes(32), bytes(32)), bytes(32)
+    for kind, form in FORMS.items():
+        call = with_hex(exchange(kind, 1, weak))
+        f.refuse(f"suite_1{form}_enc_of_small_order", call, "bad_request")
     return f
 
 
@@ -71,21 +77,31 @@ def pulls(f: Family) -> None:
     f.accept("pull_by_id", {"kind": "pull", "hex": by_id.hex()}, epoch=ID[:8].hex())
 
 
-def exchange(suite: int, shared: bytes, enc: bytes, body: bytes = b"kettle") -> Json:
-    call: Json = {"kind": "exchange", "suite": suite, "ikm": IKM, "enc": enc, "realm": REALM}
-    call |= {"procedure": PROCEDURE, "caller": ALICE.id, "target": BOB.id, "id": ID}
+def exchange(
+    kind: str,
+    suite: int,
+    encapsulated: tuple[bytes, bytes],
+    body: bytes = b"kettle",
+    call_id: bytes = ID,
+) -> Json:
+    secret, enc = encapsulated
+    call: Json = {"kind": kind, "suite": suite, "ikm": IKM, "enc": enc, "realm": REALM}
+    call |= {"procedure": PROCEDURE, "caller": ALICE.id, "target": BOB.id, "id": call_id}
     call |= {"deadline": NOW + 5000, "reply_nonce": NONCE}
-    context = context_of(with_hex(call), shared)
-    call["ct"] = aead.seal(context.key, context.nonce, b"", body)
-    call["reply_ct"] = aead.seal(context.export(K.reply_label), NONCE, b"", b"\x0012.5")
+    if kind == "shared_exchange":
+        request_key, reply_key = shared_keys(with_hex(call), secret, SUITES[suite](IKM).public)
+        call["ct"] = REQUEST_NONCE + aead.seal(request_key, REQUEST_NONCE, b"", body)
+    else:
+        request_key, nonce, reply_key = single_keys(with_hex(call), secret)
+        call["ct"] = aead.seal(request_key, nonce, b"", body)
+    call["reply_ct"] = aead.seal(reply_key, NONCE, b"", b"\x0012.5")
     return call
 
 
-def exchanges(f: Family, suite: int) -> None:
-    name, pair = f"suite_{suite}", SUITES[suite](IKM)
-    call = exchange(suite, *pair.encapsulate(RANDOM))
-    other = exchange(suite, *pair.encapsulate(b"\x44" * 32), body=b"")
-    f.accept(f"{name}_key", {"kind": "key", "suite": suite, "ikm": IKM.hex()})
+def exchanges(f: Family, kind: str, suite: int) -> None:
+    name, pair = f"suite_{suite}{FORMS[kind]}", SUITES[suite](IKM)
+    first, second = pair.encapsulate(RANDOM), pair.encapsulate(b"\x44" * 32)
+    call, other = exchange(kind, suite, first), exchange(kind, suite, second, body=b"")
     f.accept(name, with_hex(call), request=b"kettle".hex(), reply=b"\x0012.5".hex())
     f.accept(f"{name}_empty_body", with_hex(other), request="")
     flipped = ("ikm", "enc", "ct", "realm", "caller", "target", "id", "reply_nonce", "reply_ct")
@@ -99,7 +115,21 @@ def exchanges(f: Family, suite: int) -> None:
         "ct_shorter_than_a_tag": {"ct": bytes(15)},
         "reply_shorter_than_a_tag": {"reply_ct": bytes(15)},
         "reply_to_another_request": {"reply_ct": other["reply_ct"]},
+        "read_as_the_other_form": {"kind": next(form for form in FORMS if form != kind)},
     }
+    if kind == "shared_exchange":
+        later = exchange(kind, suite, first, body=b"pot", call_id=ID[::-1])
+        f.accept(f"{name}_later_call", with_hex(later), request=b"pot".hex())
+        changes |= {
+            "ct_shorter_than_a_nonce": {"ct": bytes(11)},
+            "ct_changed_at_its_end": {"ct": flip(call["ct"], -1)},
+            "ct_of_a_later_call": {"ct": later["ct"]},
+            "reply_to_a_later_call": {"reply_ct": later["reply_ct"]},
+            "reply_that_reflects_the_request": {
+                "reply_nonce": REQUEST_NONCE,
+                "reply_ct": call["ct"][12:],
+            },
+        }
     for fault, change in changes.items():
         reason = "bad_reply" if fault.startswith("reply") else "bad_request"
         f.refuse(f"{name}_{fault}", with_hex(call | change), reason)

@@ -37,6 +37,8 @@ class K:
     record_label = b"TIDINGS-RECORD-V1"
     request_label = b"TIDINGS-REQUEST-V1"
     reply_label = b"TIDINGS-REPLY-V1"
+    shared_context_label = b"TIDINGS-SHARED-CONTEXT-V1"
+    shared_key_label = b"TIDINGS-SHARED-KEY-V1"
     grant_label = b"TIDINGS-GRANT-V1"
     pass_label = b"TIDINGS-PASS-V1"
     object_hash = "sha384"

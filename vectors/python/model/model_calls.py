@@ -50,31 +50,57 @@ def pull(entry: Json) -> Json:
     return {"token": fields["token"], **fields["question"]}
 
 
+def shared_id(public: bytes) -> bytes:
+    return hashlib.sha256(K.shared_key_label + b"\x00" + public).digest()[:8]
+
+
 def key(entry: Json) -> Json:
     public = SUITES[entry["suite"]](bytes.fromhex(entry["ikm"])).public
-    return {"key": public, "key_id": hashlib.sha256(public).digest()[:8]}
+    key_id = hashlib.sha256(public).digest()[:8]
+    return {"key": public, "key_id": key_id, "shared_key_id": shared_id(public)}
 
 
-def context_of(entry: Json, shared: bytes) -> hpke.Context:
-    info = K.request_label + b"\x00" + bytes.fromhex(entry["realm"]) + entry["procedure"].encode()
-    info += bytes.fromhex(entry["caller"] + entry["target"] + entry["id"])
-    return hpke.Context(SUITES[entry["suite"]].ID, shared, info + entry["deadline"].to_bytes(8))
+def bound(label: bytes, entry: Json) -> bytes:
+    """The label, followed by all that a call's keys are bound to."""
+    values = bytes.fromhex(entry["realm"]) + entry["procedure"].encode()
+    values += bytes.fromhex(entry["caller"] + entry["target"] + entry["id"])
+    return bytes(label + b"\x00" + values + entry["deadline"].to_bytes(8))
+
+
+def single_keys(entry: Json, secret: bytes) -> tuple[bytes, bytes, bytes]:
+    """The request's key and nonce, and the reply's key."""
+    context = hpke.Context(SUITES[entry["suite"]].ID, secret, bound(K.request_label, entry))
+    return context.key, context.nonce, context.export(K.reply_label)
+
+
+def shared_keys(entry: Json, secret: bytes, public: bytes) -> tuple[bytes, bytes]:
+    """The request's key and the reply's key."""
+    info = K.shared_context_label + b"\x00" + bytes.fromhex(entry["caller"] + entry["target"])
+    context = hpke.Context(SUITES[entry["suite"]].ID, secret, info + shared_id(public))
+    request, reply = (bound(label, entry) for label in (K.request_label, K.reply_label))
+    return context.export(request), context.export(reply)
 
 
 def exchange(entry: Json) -> Json:
     names = ("ikm", "enc", "ct", "reply_nonce", "reply_ct")
     ikm, enc, ct, reply_nonce, reply_ct = (bytes.fromhex(entry[name]) for name in names)
     pair = SUITES[entry["suite"]](ikm)
-    if len(enc) != pair.ENC_BYTES or (shared := pair.decapsulate(enc)) is None:
+    if len(enc) != pair.ENC_BYTES or (secret := pair.decapsulate(enc)) is None:
         raise Refused("bad_request")
-    context = context_of(entry, shared)
-    request = aead.open_(context.key, context.nonce, b"", ct, 16)
+    if entry["kind"] == "shared_exchange":
+        require(len(ct) >= 12, "bad_request")
+        nonce, ct = ct[:12], ct[12:]
+        request_key, reply_key = shared_keys(entry, secret, pair.public)
+    else:
+        request_key, nonce, reply_key = single_keys(entry, secret)
+    request = aead.open_(request_key, nonce, b"", ct, 16)
     require(request is not None, "bad_request")
-    reply = aead.open_(context.export(K.reply_label), reply_nonce, b"", reply_ct, 16)
+    reply = aead.open_(reply_key, reply_nonce, b"", reply_ct, 16)
     require(reply is not None, "bad_reply")
     return {"request": request, "reply": reply}
 
 
 def family(entry: Json) -> Json:
-    kinds = {"message": message, "pull": pull, "key": key, "exchange": exchange}
+    kinds = {"message": message, "pull": pull, "key": key}
+    kinds |= {"exchange": exchange, "shared_exchange": exchange}
     return with_hex(kinds[entry["kind"]](entry))

@@ -102,7 +102,7 @@ impl Deployment {
     }
 
     /// Adds the host of a node that does not run yet, and returns its index in the network.
-    pub(crate) fn add_host(&mut self, key: u64, stations: &[usize]) -> usize {
+    pub fn add_host(&mut self, key: u64, stations: &[usize]) -> usize {
         let client = self.net.client_of(stations.to_vec());
         self.nodes.insert(key, (client, stations.to_vec()));
         client
@@ -118,11 +118,7 @@ impl Deployment {
     }
 
     /// Starts a node on its host. No time passes.
-    pub(crate) fn start(
-        &mut self,
-        node: u64,
-        configure: impl FnOnce(ClientConfig) -> ClientConfig,
-    ) {
+    pub fn start(&mut self, node: u64, configure: impl FnOnce(ClientConfig) -> ClientConfig) {
         let (client, stations) = self.nodes[&node].clone();
         let realm_key = key_id(&self.signer(Self::REALM_KEY));
         let config = base_config(self.signer(node)).trust(Self::realm(), realm_key);

@@ -17,17 +17,19 @@ use alloc::vec::Vec;
 
 use zeroize::Zeroizing;
 
-use super::types::{Envelope, KEY_LIFE, Kind, MAX_OPEN, ttl_until};
+use super::target_keys::TargetKeys;
+use super::types::{Envelope, Kind, ttl_until};
 use crate::base::deadlines::Deadlines;
 use crate::call::{
-    self, Call, CallContext, CallError, CallId, Message, MessageId, ReplyKey, Response, Suite,
+    self, Call, CallContext, CallError, CallId, Message, MessageId, ReplyKey, Response,
 };
 use crate::collections::arena::Arena;
 use crate::collections::btree::BTreeMap;
 use crate::wire::Publication;
 use crate::{Entropy, Instant, NodeId, Now, soonest};
 
-/// The most messages of one call. Each one after the first follows a new key from the target.
+/// The most messages of one call. Each one after the first follows a new key from the target. A
+/// call that has to change to the single form gets one more.
 const MAX_ATTEMPTS: u8 = 4;
 
 type CallResult = Result<Vec<u8>, CallError>;
@@ -37,6 +39,8 @@ struct OpenCall {
     call: Call,
     deadline: Instant,
     attempts: u8,
+    /// Whether the target has refused this call's request in the shared form.
+    needs_single: bool,
     /// The id of the latest message.
     message: MessageId,
     result: Option<CallResult>,
@@ -46,8 +50,9 @@ struct OpenCall {
 #[derive(Debug)]
 struct Attempt {
     call: CallId,
-    /// `None` for a key request.
-    reply_key: Option<ReplyKey>,
+    /// The id of the key that the request has named, and the key of its reply. `None` for a key
+    /// request.
+    keys: Option<([u8; 8], ReplyKey)>,
     /// The number of copies that may still reach the target.
     copies: usize,
     failure: CallError,
@@ -59,9 +64,7 @@ pub(in crate::client) struct Caller {
     calls: Arena<CallId, OpenCall>,
     attempts: BTreeMap<MessageId, Attempt>,
     deadlines: Deadlines<CallId>,
-    /// The targets' public keys. All are dropped at `forget_keys_at`.
-    keys: BTreeMap<(NodeId, Suite), Vec<u8>>,
-    forget_keys_at: Option<Instant>,
+    keys: TargetKeys,
     /// The calls that need their next message.
     unsent: VecDeque<CallId>,
     /// The calls of key pulls that have just got their target's key.
@@ -85,6 +88,7 @@ impl Caller {
             call,
             deadline,
             attempts: 0,
+            needs_single: false,
             message: MessageId::default(),
             result: None,
         });
@@ -127,9 +131,8 @@ impl Caller {
             suite,
             ..
         } = open.call;
-        // An unusable key does not return to the cache.
-        let key = self.keys.remove(&(target, suite));
-        if open.attempts == MAX_ATTEMPTS {
+        if open.attempts == MAX_ATTEMPTS + u8::from(open.needs_single) {
+            self.keys.remove(target);
             return None;
         }
         open.attempts += 1;
@@ -138,9 +141,9 @@ impl Caller {
         open.message[..inbox.len()].copy_from_slice(&inbox);
         let (id, procedure) = (&open.message, &*open.call.procedure);
         let ttl_ms = ttl_until(now, open.deadline);
-        let (payload, reply_key) = match key {
-            None => (Message::KeyRequest { id, suite }.encode(), None),
-            Some(key) => {
+        let (payload, keys) = match self.keys.contains(target, suite) {
+            false => (Message::KeyRequest { id, suite }.encode(), None),
+            true => {
                 let deadline = now.wall.saturating_add(ttl_ms.into());
                 let context = CallContext {
                     realm,
@@ -150,8 +153,10 @@ impl Caller {
                     id,
                     deadline,
                 };
-                let sealed = call::seal_request(suite, &key, &context, &open.call.body, entropy)?;
-                let (key_id, enc, ct) = (&call::key_id(&key), &*sealed.enc, &*sealed.ct);
+                // A pull is rare, and a context would keep its group keys within reach.
+                let form = (suite, open.needs_single || open.call.is_pull);
+                let sealed = self.keys.seal(form, &context, &open.call.body, entropy)?;
+                let (key_id, enc, ct) = (&sealed.key_id, &*sealed.enc, &*sealed.ct);
                 let request = Message::Request {
                     id,
                     suite,
@@ -160,8 +165,7 @@ impl Caller {
                     enc,
                     ct,
                 };
-                self.keys.insert((target, suite), key);
-                (request.encode(), Some(sealed.reply_key))
+                (request.encode(), Some((sealed.key_id, sealed.reply_key)))
             }
         };
         let failure = CallError::NoResponder;
@@ -169,7 +173,7 @@ impl Caller {
             *id,
             Attempt {
                 call,
-                reply_key,
+                keys,
                 copies,
                 failure,
             },
@@ -187,7 +191,7 @@ impl Caller {
 
     /// Makes the next call to `target` begin with a request for its key.
     pub(in crate::client) fn forget_key(&mut self, target: NodeId) {
-        self.keys.retain(|(node, _), _| *node != target);
+        self.keys.remove(target);
     }
 
     pub(in crate::client) fn awaits(&self, id: &MessageId) -> bool {
@@ -198,7 +202,7 @@ impl Caller {
     #[cfg(feature = "testbed")]
     pub(in crate::client) fn call_of_request(&self, id: &MessageId) -> Option<CallId> {
         let attempt = self.attempts.get(id)?;
-        attempt.reply_key.as_ref().map(|_| attempt.call)
+        attempt.keys.as_ref().map(|_| attempt.call)
     }
 
     /// Whether a message belongs to the call of a key pull.
@@ -219,25 +223,24 @@ impl Caller {
         let (Message::Key { id, .. } | Message::Reply { id, .. }) = message else {
             return None;
         };
-        let OpenCall { call, deadline, .. } = self.calls.get(self.attempts.get(id)?.call)?;
+        let open = self.calls.get_mut(self.attempts.get(id)?.call)?;
+        let call = &open.call;
         let from_target = (publication.realm, publication.publisher) == (call.realm, call.target);
-        if now >= *deadline || !from_target || !verify() {
+        if now >= open.deadline || !from_target || !verify() {
             return None;
         }
         let attempt = self.attempts.remove(id)?;
-        match (message, attempt.reply_key) {
-            (Message::Key { suite, key, .. }, _) if suite == call.suite => {
-                if self.keys.len() >= MAX_OPEN {
-                    self.keys.pop_first();
-                }
-                self.keys.insert((call.target, suite), key.to_vec());
-                self.forget_keys_at
-                    .get_or_insert_with(|| now.saturating_add(KEY_LIFE));
+        match (message, attempt.keys) {
+            (Message::Key { suite, key, .. }, keys) if suite == call.suite => {
+                // A target that has this key, but does not know its id, lacks the shared form.
+                let lacks_form = keys.is_some_and(|(named, _)| named == call::shared_id(key));
+                open.needs_single |= lacks_form;
+                self.keys.insert(now, (call.target, suite), key, lacks_form);
                 self.unsent.push_back(attempt.call);
                 self.keyed_pulls
                     .extend(call.is_pull.then_some(attempt.call));
             }
-            (Message::Reply { nonce, ct, .. }, Some(key)) => {
+            (Message::Reply { nonce, ct, .. }, Some((_, key))) => {
                 let plain = key
                     .open(nonce, ct)
                     .map(Zeroizing::new)
@@ -306,20 +309,18 @@ impl Caller {
         for id in self.calls.handles() {
             self.finish(id, Err(CallError::Closed));
         }
-        self.forget_keys_at = None;
+        self.keys = TargetKeys::default();
     }
 
     pub(in crate::client) fn poll_timeout(&self) -> Option<Instant> {
-        soonest(self.deadlines.next(), self.forget_keys_at)
+        soonest(self.deadlines.next(), self.keys.poll_timeout())
     }
 
     pub(in crate::client) fn handle_timeout(&mut self, now: Instant) {
         while let Some(id) = self.deadlines.pop_due(now) {
             self.finish(id, Err(CallError::TimedOut));
         }
-        if self.forget_keys_at.take_if(|at| *at <= now).is_some() {
-            self.keys.clear();
-        }
+        self.keys.handle_timeout(now);
     }
 
     pub(in crate::client) fn memory(&self) -> usize {
@@ -327,8 +328,6 @@ impl Caller {
             let reply: usize = open.result.iter().flatten().map(Vec::len).sum();
             1024 + open.call.body.len() + reply
         });
-        calls
-            .chain(self.keys.values().map(|key| 128 + key.len()))
-            .sum()
+        calls.sum::<usize>() + self.keys.memory()
     }
 }

@@ -73,6 +73,8 @@ pub(in crate::client) trait FrameSink {
     /// Allocates a request id.
     fn next_id(&mut self, link: LinkId) -> Option<u64>;
     fn send(&mut self, link: LinkId, frame: &Frame<'_>);
+    /// Keeps the place of a request whose frame comes from `Sender::sign_reserved`.
+    fn reserve(&mut self, link: LinkId, id: u64);
     /// When a link has last brought bytes, and its round trip.
     fn timing(&self, link: LinkId) -> Option<(Instant, Duration)>;
 }

@@ -32,6 +32,10 @@ impl FrameSink for LinkSink<'_> {
         self.links.send_request(self.now, link, frame, self.actions);
     }
 
+    fn reserve(&mut self, link: LinkId, id: u64) {
+        self.links.reserve(self.now, link, id, self.actions);
+    }
+
     fn timing(&self, link: LinkId) -> Option<(Instant, Duration)> {
         let connection = self.links.connections.get(link)?;
         let heard = connection.last_received()?.mono;

@@ -8,6 +8,7 @@ use super::link_sink::LinkSink;
 use crate::base::optional::{Optional, Part};
 use crate::call::{CallError, Message, RequestId, Response, ServiceId};
 use crate::client::calls::{Calls, Envelope, Kind, Outages, Received, Services};
+use crate::client::signature_checks::SignatureChecks;
 use crate::wire::Publication;
 use crate::{Entropy, Instant, LinkId, NodeId, Now, RealmId, StationRef, soonest};
 
@@ -20,7 +21,7 @@ pub(super) trait Serving: Part<State = Services> {
         &mut self,
         cx: &mut Context<'_>,
         message: (&Publication<'_>, Message<'_>),
-        verify: &mut dyn FnMut() -> bool,
+        verify: &mut dyn FnMut(&mut SignatureChecks) -> bool,
         may_be_old: &dyn Fn(ServiceId) -> bool,
     ) -> Option<ServiceId>;
 
@@ -66,6 +67,7 @@ pub(super) struct Context<'a> {
     pub(super) calls: &'a mut Calls,
     pub(super) sink: LinkSink<'a>,
     entropy: &'a mut Entropy,
+    checks: &'a mut SignatureChecks,
 }
 
 impl Client {
@@ -76,6 +78,7 @@ impl Client {
             calls: &mut self.calls,
             sink: LinkSink::new(self.now.mono, &mut self.links, &mut self.actions),
             entropy: &mut self.entropy,
+            checks: &mut self.checks,
         };
         (&mut self.services, cx)
     }
@@ -95,9 +98,10 @@ impl Serving for Services {
         &mut self,
         cx: &mut Context<'_>,
         message: (&Publication<'_>, Message<'_>),
-        verify: &mut dyn FnMut() -> bool,
+        verify: &mut dyn FnMut(&mut SignatureChecks) -> bool,
         may_be_old: &dyn Fn(ServiceId) -> bool,
     ) -> Option<ServiceId> {
+        let verify = || verify(cx.checks);
         match (self.responder)
             .handle_message(cx.now, cx.id, message, verify, may_be_old, cx.entropy)?
         {

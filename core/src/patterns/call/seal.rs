@@ -1,60 +1,27 @@
-//! The encryption of calls: HPKE for a request, and a key from its exporter for the reply.
+//! The encryption of a call's request and reply.
 //!
 //! A call is a request from one node, the *caller*, to another, the *target*. The stations that
-//! relay it must not be able to read it. So the caller encrypts the request for the target's
-//! `CallKey`, which gives an encapsulated key (`enc`) and a ciphertext (`ct`). Both sides derive
-//! the same `ReplyKey` from that exchange. Decryption fails unless they also agree on the
-//! `CallContext`.
+//! relay it must not be able to read it. So the caller makes a key exchange with the target's
+//! `CallKey`, from which both sides derive the keys of the request and of its reply. Decryption
+//! fails unless they also agree on the `CallContext`.
+//!
+//! A request has one of two forms. In the *single* form, it has an exchange of its own. That costs
+//! more than all the rest of a call, so in the *shared* form, one `SharedContext` serves many calls
+//! of one caller. The form shows in the id by which a request names the target's key.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::convert::Infallible;
 use core::fmt;
 
 use chacha20poly1305::aead::AeadInOut;
 use chacha20poly1305::{ChaCha20Poly1305, KeyInit};
-use hpke::kem::{X25519HkdfSha256 as X25519, XWing};
-use hpke::rand_core::{TryCryptoRng, TryRng};
-use hpke::{Deserializable, Kem, OpModeR, OpModeS, Serializable};
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
+use super::exchange::{self, Exchange, Secret, Suite, draw};
 use crate::crypto::{SEAL_TAG, SEPARATOR};
-use crate::wire::object::{REPLY_LABEL, REQUEST_LABEL};
+use crate::wire::object::{REPLY_LABEL, REQUEST_LABEL, SHARED_CONTEXT_LABEL, SHARED_KEY_LABEL};
 use crate::{Entropy, NodeId, RealmId, WallMs};
-
-type Aead = hpke::aead::ChaCha20Poly1305;
-type Kdf = hpke::kdf::HkdfSha256;
-
-/// The key exchange of a call. Every target supports all suites.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum Suite {
-    /// X25519 alone. It saves 1 KiB per request, but does not resist a quantum computer.
-    X25519,
-    /// X25519 combined with ML-KEM-768.
-    #[default]
-    XWing,
-}
-
-impl Suite {
-    /// Returns the suite's number on the wire.
-    pub const fn number(self) -> u64 {
-        match self {
-            Self::X25519 => 1,
-            Self::XWing => 2,
-        }
-    }
-
-    /// Looks a suite up by its number.
-    pub const fn from_number(number: u64) -> Option<Self> {
-        match number {
-            1 => Some(Self::X25519),
-            2 => Some(Self::XWing),
-            _ => None,
-        }
-    }
-}
 
 /// The values to which the encryption of a call is bound.
 #[derive(Clone, Copy, Debug)]
@@ -74,9 +41,10 @@ pub struct CallContext<'a> {
 }
 
 impl CallContext<'_> {
-    fn info(&self) -> Vec<u8> {
+    /// Only the procedure varies in length, so different values give different bytes.
+    fn encode(&self, label: &str) -> Vec<u8> {
         [
-            REQUEST_LABEL.as_bytes(),
+            label.as_bytes(),
             SEPARATOR,
             self.realm.as_bytes(),
             self.procedure.as_bytes(),
@@ -87,12 +55,13 @@ impl CallContext<'_> {
         ]
         .concat()
     }
-}
 
-/// Boxed, so that moving a key leaves no copy of it.
-enum Secret {
-    X25519(Box<<X25519 as Kem>::PrivateKey>),
-    XWing(Box<<XWing as Kem>::PrivateKey>),
+    /// The `info` of a shared context, which names only the two parties and the key.
+    fn shared_info(&self, shared_id: &[u8; 8]) -> Vec<u8> {
+        let label = SHARED_CONTEXT_LABEL.as_bytes();
+        let (caller, target) = (self.caller.as_bytes(), self.target.as_bytes());
+        [label, SEPARATOR, caller, target, shared_id].concat()
+    }
 }
 
 /// A key pair with which a target decrypts requests.
@@ -100,23 +69,17 @@ pub struct CallKey {
     secret: Secret,
     public: Vec<u8>,
     id: [u8; 8],
+    shared_id: [u8; 8],
 }
 
 impl CallKey {
     /// Derives a key pair from secret random bytes with HPKE's `DeriveKeyPair`.
     pub fn derive(suite: Suite, ikm: &[u8; 32]) -> Self {
-        match suite {
-            Suite::X25519 => Self::derive_with::<X25519>(ikm, Secret::X25519),
-            Suite::XWing => Self::derive_with::<XWing>(ikm, Secret::XWing),
-        }
-    }
-
-    fn derive_with<K: Kem>(ikm: &[u8], wrap: fn(Box<K::PrivateKey>) -> Secret) -> Self {
-        let (secret, public) = K::derive_keypair(ikm);
-        let public = public.to_bytes().to_vec();
+        let (secret, public) = Secret::derive(suite, ikm);
         Self {
-            secret: wrap(Box::new(secret)),
-            id: key_id(&public),
+            secret,
+            id: short_hash(&[&public]),
+            shared_id: shared_id(&public),
             public,
         }
     }
@@ -126,22 +89,33 @@ impl CallKey {
         &self.public
     }
 
-    /// Returns the id by which requests name this key.
+    /// Returns the id by which requests in the single form name this key.
     pub const fn id(&self) -> [u8; 8] {
         self.id
     }
 
-    /// Decrypts a request. Returns its body and the key for the reply.
+    /// Returns the id by which requests in the shared form name this key.
+    pub const fn shared_id(&self) -> [u8; 8] {
+        self.shared_id
+    }
+
+    /// Decrypts a request in the single form. Returns its body and the key for the reply.
     pub fn open(
         &self,
         context: &CallContext<'_>,
         enc: &[u8],
         ct: &[u8],
     ) -> Option<(Vec<u8>, ReplyKey)> {
-        match &self.secret {
-            Secret::X25519(secret) => open_with::<X25519>(secret, &context.info(), enc, ct),
-            Secret::XWing(secret) => open_with::<XWing>(secret, &context.info(), enc, ct),
-        }
+        let mut exchange = self.secret.accept(&context.encode(REQUEST_LABEL), enc)?;
+        let body = exchange.next_message(ct)?;
+        Some((body, ReplyKey::of_single(&*exchange)?))
+    }
+
+    /// Derives the shared context of a request. It serves all requests that have the same caller,
+    /// target and `enc`. A wrong `enc` may show only when [`SharedContext::open`] fails.
+    pub fn accept(&self, context: &CallContext<'_>, enc: &[u8]) -> Option<SharedContext> {
+        let info = context.shared_info(&self.shared_id);
+        self.secret.accept(&info, enc).map(SharedContext)
     }
 }
 
@@ -151,71 +125,112 @@ impl fmt::Debug for CallKey {
     }
 }
 
-fn open_with<K: Kem>(
-    secret: &K::PrivateKey,
-    info: &[u8],
-    enc: &[u8],
-    ct: &[u8],
-) -> Option<(Vec<u8>, ReplyKey)> {
-    let enc = K::EncappedKey::from_bytes(enc).ok()?;
-    let mut hpke = hpke::setup_receiver::<Aead, Kdf, K>(&OpModeR::Base, secret, &enc, info).ok()?;
-    let body = hpke.open(ct, &[]).ok()?;
-    Some((
-        body,
-        ReplyKey::export(|label, key| hpke.export(label, key))?,
-    ))
+pub(crate) fn shared_id(public: &[u8]) -> [u8; 8] {
+    short_hash(&[SHARED_KEY_LABEL.as_bytes(), SEPARATOR, public])
 }
 
-pub(crate) fn key_id(public: &[u8]) -> [u8; 8] {
-    let hash = Sha256::digest(public);
+fn short_hash(parts: &[&[u8]]) -> [u8; 8] {
+    let hash = Sha256::digest(parts.concat());
     core::array::from_fn(|index| hash[index])
 }
 
 pub(crate) struct SealedRequest {
+    pub(crate) key_id: [u8; 8],
     pub(crate) enc: Vec<u8>,
     pub(crate) ct: Vec<u8>,
     pub(crate) reply_key: ReplyKey,
 }
 
-/// Encrypts a request. Returns `None` if `public` is not a valid key of the suite.
-pub(crate) fn seal_request(
-    suite: Suite,
-    public: &[u8],
+/// Encrypts a request in the single form. Returns `None` if `public` is not a key of the suite.
+pub(crate) fn seal_single(
+    (suite, public): (Suite, &[u8]),
     context: &CallContext<'_>,
     body: &[u8],
     entropy: &mut Entropy,
 ) -> Option<SealedRequest> {
-    let seal = match suite {
-        Suite::X25519 => seal_with::<X25519>,
-        Suite::XWing => seal_with::<XWing>,
-    };
-    seal(public, &context.info(), body, &mut EntropyRng(entropy))
-}
-
-fn seal_with<K: Kem>(
-    public: &[u8],
-    info: &[u8],
-    body: &[u8],
-    rng: &mut EntropyRng<'_>,
-) -> Option<SealedRequest> {
-    let public = K::PublicKey::from_bytes(public).ok()?;
-    let (enc, mut hpke) =
-        hpke::setup_sender_with_rng::<Aead, Kdf, K>(&OpModeS::Base, &public, info, rng).ok()?;
+    let info = context.encode(REQUEST_LABEL);
+    let (enc, mut exchange) = exchange::begin(suite, public, &info, entropy)?;
     Some(SealedRequest {
-        enc: enc.to_bytes().to_vec(),
-        ct: hpke.seal(body, &[]).ok()?,
-        reply_key: ReplyKey::export(|label, key| hpke.export(label, key))?,
+        key_id: short_hash(&[public]),
+        enc,
+        ct: exchange.next_message(body)?,
+        reply_key: ReplyKey::of_single(&*exchange)?,
     })
 }
 
+/// A caller's end of a shared context, with the values by which its requests name it.
+#[derive(Debug)]
+pub(crate) struct SharedSealer {
+    key_id: [u8; 8],
+    enc: Vec<u8>,
+    shared: SharedContext,
+}
+
+impl SharedSealer {
+    /// Returns `None` if `public` is not a key of the suite.
+    pub(crate) fn new(
+        (suite, public): (Suite, &[u8]),
+        context: &CallContext<'_>,
+        entropy: &mut Entropy,
+    ) -> Option<Self> {
+        let key_id = shared_id(public);
+        let info = context.shared_info(&key_id);
+        let (enc, exchange) = exchange::begin(suite, public, &info, entropy)?;
+        let shared = SharedContext(exchange);
+        Some(Self {
+            key_id,
+            enc,
+            shared,
+        })
+    }
+
+    /// The nonce is random, because a copy of this process could use the same id and deadline.
+    pub(crate) fn seal(
+        &self,
+        context: &CallContext<'_>,
+        body: &[u8],
+        entropy: &mut Entropy,
+    ) -> Option<SealedRequest> {
+        let (request_key, reply_key) = self.shared.keys(context)?;
+        let nonce = draw(entropy);
+        Some(SealedRequest {
+            key_id: self.key_id,
+            enc: self.enc.clone(),
+            ct: request_key.seal(nonce.to_vec(), &nonce, body),
+            reply_key,
+        })
+    }
+}
+
+/// The secret from which the keys of many calls are derived. It is wiped on drop.
+pub struct SharedContext(Box<dyn Exchange>);
+
+impl SharedContext {
+    /// Decrypts a request in the shared form. Returns its body and the key for the reply.
+    pub fn open(&self, context: &CallContext<'_>, ct: &[u8]) -> Option<(Vec<u8>, ReplyKey)> {
+        let (request_key, reply_key) = self.keys(context)?;
+        let (nonce, ct) = ct.split_first_chunk()?;
+        Some((request_key.open(nonce, ct)?, reply_key))
+    }
+
+    fn keys(&self, context: &CallContext<'_>) -> Option<(MessageKey, ReplyKey)> {
+        let export = |label| MessageKey::export(&*self.0, &context.encode(label));
+        Some((export(REQUEST_LABEL)?, ReplyKey(export(REPLY_LABEL)?)))
+    }
+}
+
+impl fmt::Debug for SharedContext {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SharedContext")
+    }
+}
+
 /// The key of one reply. It is wiped on drop.
-pub struct ReplyKey(Box<Zeroizing<[u8; 32]>>);
+pub struct ReplyKey(MessageKey);
 
 impl ReplyKey {
-    fn export<E>(exporter: impl FnOnce(&[u8], &mut [u8]) -> Result<(), E>) -> Option<Self> {
-        let mut key = Self(Box::default());
-        exporter(REPLY_LABEL.as_bytes(), &mut key.0[..]).ok()?;
-        Some(key)
+    fn of_single(exchange: &dyn Exchange) -> Option<Self> {
+        MessageKey::export(exchange, REPLY_LABEL.as_bytes()).map(Self)
     }
 
     /// Encrypts a reply and appends the tag.
@@ -223,16 +238,43 @@ impl ReplyKey {
     /// # Panics
     /// If `plain` exceeds the cipher's limit of 256 GiB.
     pub fn seal(&self, nonce: &[u8; 12], plain: &[u8]) -> Vec<u8> {
-        let mut text = plain.to_vec();
-        let tag =
-            self.cipher()
-                .encrypt_inout_detached(nonce.into(), &[], text.as_mut_slice().into());
-        text.extend_from_slice(&tag.expect("a reply is within the cipher's limit"));
-        text
+        self.0.seal(Vec::new(), nonce, plain)
     }
 
     /// Decrypts a reply.
     pub fn open(&self, nonce: &[u8; 12], ct: &[u8]) -> Option<Vec<u8>> {
+        self.0.open(nonce, ct)
+    }
+}
+
+impl fmt::Debug for ReplyKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ReplyKey")
+    }
+}
+
+/// Boxed, so that moving a key leaves no copy of it.
+struct MessageKey(Box<Zeroizing<[u8; 32]>>);
+
+impl MessageKey {
+    fn export(exchange: &dyn Exchange, purpose: &[u8]) -> Option<Self> {
+        let mut key = Self(Box::default());
+        exchange.export(purpose, &mut key.0)?;
+        Some(key)
+    }
+
+    /// Appends the ciphertext and its tag to `out`.
+    fn seal(&self, mut out: Vec<u8>, nonce: &[u8; 12], plain: &[u8]) -> Vec<u8> {
+        let start = out.len();
+        out.reserve_exact(plain.len() + SEAL_TAG);
+        out.extend_from_slice(plain);
+        let text = (&mut out[start..]).into();
+        let tag = (self.cipher()).encrypt_inout_detached(nonce.into(), &[], text);
+        out.extend_from_slice(&tag.expect("a body is within the cipher's limit"));
+        out
+    }
+
+    fn open(&self, nonce: &[u8; 12], ct: &[u8]) -> Option<Vec<u8>> {
         let (text, tag) = ct.split_last_chunk::<SEAL_TAG>()?;
         let mut text = text.to_vec();
         self.cipher()
@@ -245,39 +287,3 @@ impl ReplyKey {
         ChaCha20Poly1305::new((&**self.0).into())
     }
 }
-
-impl fmt::Debug for ReplyKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ReplyKey")
-    }
-}
-
-/// Draws `N` random bytes.
-pub(crate) fn draw<const N: usize>(entropy: &mut Entropy) -> [u8; N] {
-    let mut bytes = [0; N];
-    let Ok(()) = EntropyRng(entropy).try_fill_bytes(&mut bytes);
-    bytes
-}
-
-struct EntropyRng<'a>(&'a mut Entropy);
-
-impl TryRng for EntropyRng<'_> {
-    type Error = Infallible;
-
-    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
-        Ok(u32::from_le_bytes(draw(self.0)))
-    }
-
-    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
-        Ok(u64::from_le_bytes(draw(self.0)))
-    }
-
-    fn try_fill_bytes(&mut self, out: &mut [u8]) -> Result<(), Infallible> {
-        for chunk in out.chunks_mut(32) {
-            chunk.copy_from_slice(&Zeroizing::new(self.0.draw())[..chunk.len()]);
-        }
-        Ok(())
-    }
-}
-
-impl TryCryptoRng for EntropyRng<'_> {}

@@ -6,13 +6,15 @@ use super::*;
 use crate::crypto::SecretKey;
 use crate::wire::cbor::check;
 
-const LABELS: [&str; 7] = [
+const LABELS: [&str; 9] = [
     PUBLICATION_LABEL,
     CONNECT_PROOF_LABEL,
     HELLO_PROOF_LABEL,
     RECORD_LABEL,
     REQUEST_LABEL,
     REPLY_LABEL,
+    SHARED_CONTEXT_LABEL,
+    SHARED_KEY_LABEL,
     GRANT_LABEL,
 ];
 

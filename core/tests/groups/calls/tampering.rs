@@ -2,19 +2,23 @@
 
 use tidings::call::{Call, CallError, CallId, CallKey, Message, ServiceId, Suite};
 use tidings::wire::{self, Body, Draft, Frame, Phase, Publication, capability};
-use tidings::{Client, RealmId, StationRef};
+use tidings::{Client, ClientConfig, RealmId, StationRef};
 use tidings_sim::FAKE_PROFILE;
 
 use crate::common::{Far, at, base_config, client, id_of, realm, signer};
 
-struct End {
-    client: Client,
-    station: Far,
+pub(super) struct End {
+    pub(super) client: Client,
+    pub(super) station: Far,
 }
 
 impl End {
     fn new(key: u64, capabilities: u64) -> Self {
-        let mut client = client(base_config(signer(key)).station(None));
+        Self::with(base_config(signer(key)), capabilities)
+    }
+
+    pub(super) fn with(config: ClientConfig, capabilities: u64) -> Self {
+        let mut client = client(config.station(None));
         let station = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |settings| {
             settings.capabilities = capabilities;
         });
@@ -22,7 +26,7 @@ impl End {
     }
 
     /// The publication that the client has sent, if any.
-    fn sent(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn sent(&mut self) -> Option<Vec<u8>> {
         let frames = self.station.read(&mut self.client, at(0));
         frames
             .iter()
@@ -32,7 +36,7 @@ impl End {
             })
     }
 
-    fn deliver(&mut self, publication: &[u8]) -> Option<Vec<u8>> {
+    pub(super) fn deliver(&mut self, publication: &[u8]) -> Option<Vec<u8>> {
         let event = wire::Event {
             id: 1,
             via: wire::Via::Direct,
@@ -47,12 +51,12 @@ impl End {
     }
 }
 
-fn call() -> Call {
+pub(super) fn call() -> Call {
     Call::new(realm(), id_of(&signer(2)), "open", "secret question")
 }
 
 /// Returns the caller, the target, and the target's undelivered `key` message.
-fn start() -> (End, CallId, End, ServiceId, Vec<u8>) {
+pub(super) fn start() -> (End, CallId, End, ServiceId, Vec<u8>) {
     let [mut caller, mut target] = [1, 2].map(|key| End::new(key, capability::CALLS));
     let service = target.client.serve(at(0), realm(), "open").unwrap();
     let call = caller.client.call(at(0), &call()).unwrap();
@@ -144,15 +148,19 @@ fn only_the_signed_original_counts_and_only_once() {
 
 #[test]
 fn a_bad_or_ever_changing_key_fails_the_call() {
-    let valid = CallKey::derive(Suite::XWing, &[1; 32]);
-    for (suite, key, rounds) in [
-        (Suite::XWing, &[0; 32][..], 1),
-        (Suite::X25519, &[9; 32], 1),
-        (Suite::XWing, valid.public(), 3),
+    let valid = [1, 2, 3].map(|seed| CallKey::derive(Suite::XWing, &[seed; 32]));
+    let [a, b, c] = valid.each_ref().map(CallKey::public);
+    for (suite, keys) in [
+        (Suite::XWing, &[&[0; 32][..]][..]),
+        (Suite::X25519, &[&[9; 32][..]]),
+        (Suite::XWing, &[a, b, c]),
+        // A repeated key asks for the single form, which a call tries at no cost only once.
+        (Suite::XWing, &[a, a, a, a]),
+        (Suite::XWing, &[a, a, b, b]),
     ] {
         let (mut caller, call, _, _, template) = start();
         let mut request = caller.deliver(&template);
-        for _ in 0..rounds {
+        for key in keys {
             let object = request.unwrap();
             let Body::Payload(payload) = Publication::parse(&object, FAKE_PROFILE).unwrap().body
             else {

@@ -14,10 +14,13 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     match entry.text("kind")? {
         "message" => message(&entry.bytes("hex")?),
         "pull" => pull(&entry.bytes("hex")?),
-        "key" => {
-            key(entry).map(|key| json!({ "key": hex(key.public()), "key_id": hex(&key.id()) }))
-        }
-        "exchange" => exchange(entry),
+        "key" => key(entry).map(|key| {
+            json!({
+                "key": hex(key.public()), "key_id": hex(&key.id()),
+                "shared_key_id": hex(&key.shared_id()),
+            })
+        }),
+        "exchange" | "shared_exchange" => exchange(entry),
         other => unknown("kind", other),
     }
 }
@@ -74,7 +77,11 @@ fn exchange(entry: &Value) -> Result<Value> {
         id: &entry.array("id")?,
         deadline: WallMs::new(entry.int("deadline")?),
     };
-    let opened = key(entry)?.open(&context, &entry.bytes("enc")?, &entry.bytes("ct")?);
+    let (key, enc, ct) = (key(entry)?, entry.bytes("enc")?, entry.bytes("ct")?);
+    let opened = match entry.text("kind")? {
+        "exchange" => key.open(&context, &enc, &ct),
+        _ => (key.accept(&context, &enc)).and_then(|shared| shared.open(&context, &ct)),
+    };
     let (request, reply_key) = opened.ok_or_else(|| refused("bad_request"))?;
     let (nonce, sealed) = (entry.array("reply_nonce")?, entry.bytes("reply_ct")?);
     let reply = reply_key
