@@ -36,6 +36,8 @@ LOGGER = TARGET / f"debug/examples/logger-{COMMIT}"
 CURRENT_LOGGER = TARGET / "debug/examples/logger"
 # The release's example `valve`, with the crates of each version.
 VALVES = {name: TARGET / f"debug/examples/valve-{COMMIT}-{name}" for name, _, _ in DIRECTIONS}
+# The program `calls.rs`, with the crates of each version.
+CALL_PROGRAMS = {name: TARGET / f"debug/examples/calls-{name}" for name, _, _ in DIRECTIONS}
 # The command that runs a program with the current Python package.
 WITH_PACKAGE = ("env", f"PYTHONPATH={TARGET}/python/site")
 # Released code runs too briefly to repay an optimised core.
@@ -60,13 +62,18 @@ def prepare() -> None:
 
 
 def build_commands() -> None:
-    """Builds the current command, the released one unoptimised, and the devices."""
+    """Builds the current command, the released one unoptimised, and the other programs."""
     # With an example among the targets, cargo selects the features of the test build.
     current = build(ROOT, "--locked", "--bin=tidings", "--example=own_loop", "--example=logger")
     examples = [f"--example={program.name}" for program in (RELEASED, LOGGER)]
     released = build(MIRROR, *examples, UNOPTIMISED)
-    compile_valve(UPGRADED, current[ROOT / "core"], VALVES["current"])
-    compile_valve(TREE, released[TREE / "core"], VALVES["released"])
+    versions = [("current", ROOT, UPGRADED, current), ("released", TREE, TREE, released)]
+    for name, tree, programs, built in versions:
+        valve = programs / "core/examples/valve/main.rs"
+        compile_program(valve, VALVES[name], tidings=built[tree / "core"])
+        (tokio,) = (file for file in built.values() if file.name.startswith("libtokio-"))
+        crates = {"tidings_tokio": built[tree / "drivers/tokio"], "tokio": tokio}
+        compile_program(Path(__file__).with_name("calls.rs"), CALL_PROGRAMS[name], **crates)
 
 
 def build(workspace: Path, *arguments: str) -> dict[Path, Path]:
@@ -80,12 +87,11 @@ def build(workspace: Path, *arguments: str) -> dict[Path, Path]:
     }
 
 
-def compile_valve(tree: Path, core: Path, output: Path) -> None:
+def compile_program(source: Path, output: Path, **crates: Path) -> None:
     """Calls rustc itself, because cargo would compile the current core again for the mirror."""
     flags = ["--edition=2024", "--cap-lints=allow", f"-Ldependency={TARGET}/debug/deps"]
-    source = tree / "core/examples/valve/main.rs"
-    command = ["rustc", *flags, f"--extern=tidings={core}", str(source), "-o", str(output)]
-    subprocess.run(command, cwd=ROOT, check=True)
+    flags += [f"--extern={name}={file}" for name, file in crates.items()]
+    subprocess.run(["rustc", *flags, str(source), "-o", str(output)], cwd=ROOT, check=True)
 
 
 def check_examples() -> None:

@@ -6,6 +6,7 @@ from functools import partial
 from pathlib import Path
 
 import anycasts
+import calls
 import history
 import presence
 import rekeys
@@ -35,6 +36,7 @@ def checks() -> Iterator[Check]:
             yield f"a mesh of {stations}, {scheme}", partial(check_mesh, RELEASED, a, b, scheme)
         yield f"a backbone with {stations}", partial(check_backbone, RELEASED, a, b)
     yield from anycasts.checks()
+    yield from calls.checks()
     yield from presence.checks()
     yield from terms.wire_checks()
     yield from history.wire_checks()
