@@ -22,7 +22,7 @@ use tidings::{KeyId, RealmId};
 use tidings_nats::Backbone;
 use tidings_nats::internal::{Settings, Streams, Upload};
 use tidings_store::data;
-use tidings_store::internal::logs::{realms_in, values_beyond_log};
+use tidings_store::internal::logs::{log_file, realms_in, values_beyond_log};
 use tidings_store::internal::{INCOMPLETE_BACKUP_FILE, RECORDS_FILE};
 use tidings_store::{LogStore, RecordStore, StateFile, StateFileError, StateFileLock};
 use tokio::time::sleep;
@@ -110,7 +110,7 @@ async fn upload(
         data::backup(&data, &copy, show_progress("copying"))?;
         data = copy;
     }
-    let later = (flags.followed_by.as_deref()).map(|dir| find_later(dir, settings));
+    let later = (flags.followed_by.as_deref()).map(|dir| find_later(dir, &data, settings));
     let later = later.transpose()?;
     let (stores, mut records) = open_stores(&data, settings)?;
     add_revocations(folder, &mut records);
@@ -132,11 +132,8 @@ async fn upload(
     for store in stores {
         let (realm, base) = (store.realm(), base.unwrap_or_else(|| Path::new(".")));
         let mut saves = Saves::find(base, &streams.log_name(realm), realm)?;
-        if let Some(later) = later
-            .as_ref()
-            .filter(|data| realms_in(data).contains(&realm))
-        {
-            saves.begin_with(later);
+        if let Some(later) = later.as_ref().filter(|it| it.realms.contains(&realm)) {
+            saves.begin_with(&later.data);
         }
         let requested = requested(realm, settings, flags.keep_bytes);
         let plan = Replacement::plan(&mut streams, store, saves, bookmarks.get(realm), requested);
@@ -315,10 +312,31 @@ fn find_data(dir: &Path, settings: &StationPart) -> Fallible<PathBuf> {
     ))?)
 }
 
-/// The data folder of the backup that `--followed-by` names.
-fn find_later(dir: &Path, settings: &StationPart) -> Fallible<PathBuf> {
+/// The backup that `--followed-by` names.
+struct Later {
+    data: PathBuf,
+    realms: BTreeSet<RealmId>,
+}
+
+/// Refuses a later backup with a realm that the data folder `first` lacks. The upload appends only
+/// to the logs of `first`, so it would leave that realm behind.
+fn find_later(dir: &Path, first: &Path, settings: &StationPart) -> Fallible<Later> {
     let found = check_complete(dir, false).and_then(|()| find_data(dir, settings));
-    Ok(found.map_err(|why| format!("--followed-by {}: {why}", dir.display()))?)
+    let data = found.map_err(|why| format!("--followed-by {}: {why}", dir.display()))?;
+    let realms = realms_in(&data);
+    let lacking = realms.difference(&realms_in(first)).next().copied();
+    let Some(realm) = lacking else {
+        return Ok(Later { data, realms });
+    };
+    // A log has only its realm's id, but the later backup's own settings may have the name.
+    let own = Config::load_or_default(Some(&Folder::new(dir.to_owned()).station_file())).ok();
+    Err(format!(
+        "only --followed-by {} has a log of realm {}. move {}* into a new folder, and upload that separately",
+        dir.display(),
+        label(realm, own.as_ref().map_or(settings, |own| &own.station)),
+        log_file(&data, realm).display(),
+    )
+    .into())
 }
 
 /// Opens the logs of the data folder, and reads its records.

@@ -1,11 +1,13 @@
 //! An upload that is refused leaves the streams as they were, and the realm working.
 
 use async_nats::jetstream::stream::Config;
+use tidings::RealmId;
 
 use super::Hosts;
 use super::moves::{replay, up};
 use super::uploads::{self, stopped_station, upload};
 use crate::backbone::nats::{Nats, log_stream};
+use crate::common::Station;
 use crate::daily_use::site::Site;
 use crate::daily_use::up::{publish, realm};
 
@@ -166,4 +168,30 @@ fn the_advice_after_the_recipe_for_a_refusal_keeps_a_revoked_member_out() {
     let read = replay(site, "--since start").exits(1).logged("gap");
     assert_eq!(read.out(), "before\nbetween\nafter\n");
     site.start("data check now").exits(0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_realm_that_only_the_second_backup_has_is_refused() {
+    let Some(nats) = Nats::start("") else { return };
+    let mut site = stopped_station("old\n", &[]);
+    let data = format!("--data={}", site.folder.join("now").display());
+    site.station = Station::start(&[data.as_str(), "--keep=demo", "--keep=other"]);
+    site.start("pub other/a AT -m new").exits(0);
+    site.station = Station::start(&[]);
+    site.write("now/station.toml", "[station]\nkeep = ['demo', 'other']\n");
+    let files = format!("now/{}.sqlite*", RealmId::of_name("other"));
+    upload(&site, &nats, "--followed-by now")
+        .exits(2)
+        .logged("realm \"other\"")
+        .logged(&files);
+
+    // The refusal's advice uploads that realm.
+    site.shell("mkdir apart").exits(0);
+    site.shell(&format!("mv {files} apart")).exits(0);
+    let line = format!("data upload apart --backbone {}", nats.url());
+    site.start(&line).exits(0);
+    site.station = nats.station(&["--keep=other"]);
+    let read = site.start("sub other/a AT --from open --since start --until-now");
+    assert_eq!(read.exits(0).out(), "new\n");
 }
