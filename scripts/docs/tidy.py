@@ -13,7 +13,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 UNFINISHED = re.compile(r"\b(todo|unimplemented|dbg)!\(|#\[ignore\]|\b(FIXME|XXX)\b")
 # <!-- file: PATH --> and then one fenced block, which must be that file's text.
-QUOTE = re.compile(r"(<!-- file: (?P<path>\S+) -->\n```\w*\n)(?P<text>.*?)(^```$)", re.S | re.M)
+QUOTE = re.compile(r"(<!-- file: (?P<path>\S+) -->\n```[\w,]*\n)(?P<text>.*?)(^```$)", re.S | re.M)
 PART = re.compile(r"core/src/(station/|client/)(?!coordinator|backbone\.rs|store\.rs)")
 COORDINATOR = re.compile(r"(?<!Role::)\b(Station|Client|coordinator)\b")
 
