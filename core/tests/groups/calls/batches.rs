@@ -113,7 +113,7 @@ fn a_burst_of_calls_runs_once_whichever_end_reads_batches() {
         .flat_map(|batches| [(batches, 0), (batches, 1)])
     {
         let mut site = Deployment::new(1, false);
-        site.add_mesh(2, |config| config);
+        site.add_mesh(2, |config| config.batch_signatures(true));
         for (key, station, batches) in [(CALLER, 0, batches[0]), (TARGET, target_at, batches[1])] {
             site.add_host(key, &[station]);
             site.start(key, |config| config.batches(batches));
@@ -135,7 +135,7 @@ fn a_burst_of_calls_runs_once_whichever_end_reads_batches() {
         };
         let (batched, turned_back) = (count("batch_signed"), count("turned_back"));
         match batches {
-            [Sign, Sign] => assert!(batched >= 64 && turned_back == 0, "{batched}"),
+            [Sign, Sign] => assert!(batched >= 300 && turned_back == 0, "{batched}"),
             _ => assert!((1..=32).contains(&turned_back), "{batches:?}"),
         }
     }
