@@ -6,17 +6,20 @@
 
 use core::fmt;
 
+#[cfg(any(test, feature = "aes-gcm"))]
 use chacha20poly1305::aead::AeadInOut;
+#[cfg(feature = "aes-gcm")]
 use chacha20poly1305::aead::consts::{U12, U16};
+#[cfg(test)]
 use chacha20poly1305::{ChaCha20Poly1305, KeyInit};
 use hkdf::Hkdf;
 use sha2::Sha384;
+#[cfg(not(feature = "aws-lc"))]
+use tidings_cipher as cipher;
 use zeroize::Zeroize;
 
 #[cfg(feature = "aws-lc")]
 use super::aws_lc as cipher;
-#[cfg(not(feature = "aws-lc"))]
-use super::portable as cipher;
 use super::{SignError, sha256};
 use crate::topic::MAX_TOPIC_BYTES;
 use crate::wire::cbor::{Sink, SliceSink, Writer};
@@ -207,8 +210,11 @@ impl Subkey {
     ) -> Result<&'t mut [u8], OpenError> {
         let mut buffer = [0; MAX_AAD];
         let aad = aad(context, &mut buffer).ok_or(OpenError::TagInvalid)?;
+        let (text, tag) = ct.split_last_chunk_mut().ok_or(OpenError::TagInvalid)?;
         // AWS-LC would erase a ciphertext that it refuses.
-        wiping_stack(|| open_detached(&ChaCha20Poly1305::new((&self.0).into()), nonce, aad, ct))
+        wiping_stack(|| tidings_cipher::decrypt_in_place(&self.0, *nonce, aad, text, tag))
+            .ok_or(OpenError::TagInvalid)?;
+        Ok(text)
     }
 
     /// Like [`open`](Self::open), but writes the plaintext to `text`, which is as long as `ct`.
@@ -333,6 +339,7 @@ impl fmt::Display for OpenError {
 impl core::error::Error for OpenError {}
 
 /// Decrypts `ct`, a ciphertext followed by its tag, in place.
+#[cfg(feature = "aes-gcm")]
 #[inline]
 pub(super) fn open_detached<'t>(
     cipher: &impl AeadInOut<NonceSize = U12, TagSize = U16>,

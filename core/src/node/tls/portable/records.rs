@@ -3,13 +3,13 @@
 
 use alloc::boxed::Box;
 
-use chacha20poly1305::{AeadInOut, KeyInit};
 use rustls::crypto::cipher::{
     AeadKey, InboundOpaqueMessage, InboundPlainMessage, Iv, MessageDecrypter, MessageEncrypter,
     Nonce, OutboundOpaqueMessage, OutboundPlainMessage, PrefixedPayload, Tls13AeadAlgorithm,
     UnsupportedOperationError, make_tls13_aad,
 };
 use rustls::{ConnectionTrafficSecrets, ContentType, Error, ProtocolVersion};
+use zeroize::Zeroizing;
 
 const KEY_BYTES: usize = 32;
 const TAG_BYTES: usize = 16;
@@ -40,18 +40,19 @@ impl Tls13AeadAlgorithm for ChaCha20Poly1305 {
 
 /// The traffic key of one direction.
 struct Direction {
-    cipher: chacha20poly1305::ChaCha20Poly1305,
+    key: Zeroizing<[u8; KEY_BYTES]>,
     iv: Iv,
 }
 
 impl Direction {
     fn new(key: &AeadKey, iv: Iv) -> Self {
-        let cipher = KeyInit::new_from_slice(key.as_ref()).expect("rustls derives `key_len` bytes");
-        Self { cipher, iv }
+        let key = key.as_ref().try_into();
+        let key = Zeroizing::new(key.expect("rustls derives `key_len` bytes"));
+        Self { key, iv }
     }
 
-    fn nonce(&self, seq: u64) -> chacha20poly1305::Nonce {
-        Nonce::new(&self.iv, seq).0.into()
+    fn nonce(&self, seq: u64) -> [u8; 12] {
+        Nonce::new(&self.iv, seq).0
     }
 }
 
@@ -66,10 +67,8 @@ impl MessageEncrypter for Direction {
         body.extend_from_chunks(&plain.payload);
         body.extend_from_slice(&[plain.typ.into()]);
         let (nonce, header) = (self.nonce(seq), make_tls13_aad(length));
-        let tag = self
-            .cipher
-            .encrypt_inout_detached(&nonce, &header, body.as_mut().into());
-        body.extend_from_slice(&tag.map_err(|_| Error::EncryptError)?);
+        let tag = tidings_cipher::encrypt(&self.key, nonce, &header, body.as_mut());
+        body.extend_from_slice(&tag.ok_or(Error::EncryptError)?);
         // The outer type and version are the same for all protected records.
         let (typ, version) = (ContentType::ApplicationData, ProtocolVersion::TLSv1_2);
         Ok(OutboundOpaqueMessage::new(typ, version, body))
@@ -90,9 +89,8 @@ impl MessageDecrypter for Direction {
         let parts = record.payload.split_last_chunk_mut::<TAG_BYTES>();
         let (body, tag) = parts.ok_or(Error::DecryptError)?;
         let length = body.len();
-        self.cipher
-            .decrypt_inout_detached(&nonce, &header, body.into(), &(*tag).into())
-            .map_err(|_| Error::DecryptError)?;
+        tidings_cipher::decrypt_in_place(&self.key, nonce, &header, body, tag)
+            .ok_or(Error::DecryptError)?;
         record.payload.truncate(length);
         record.into_tls13_unpadded_message()
     }
