@@ -27,6 +27,7 @@ use tidings_common::{
 
 use crate::bridge::Sockets;
 use crate::line::Calls;
+use crate::memory;
 use crate::open_view::OpenView;
 use crate::renewal::Renewal;
 use crate::sockets::Orders;
@@ -143,6 +144,7 @@ impl Driver {
         let mut orders = Orders::new(sockets, self.stations().len());
         let deadline = self.lock().turn(self.host_now(), &mut orders);
         orders.carry_out(sockets);
+        memory::grow_ahead();
         deadline.map(|deadline| self.0.clock.until(deadline))
     }
 }

@@ -22,6 +22,7 @@ mod invite;
 mod key;
 mod latest;
 mod line;
+mod memory;
 mod node;
 mod open_view;
 mod payload;
