@@ -41,9 +41,8 @@ extern "C" {
     #[wasm_bindgen(js_name = newPresenceChange)]
     pub(crate) fn new_presence_change(kind: &str, subject: JsValue) -> JsValue;
 
-    /// `items` alternates between keys and values.
-    #[wasm_bindgen(js_name = newMap)]
-    pub(crate) fn new_map(items: Array) -> JsValue;
+    /// Builds a payload from its flat form.
+    pub(crate) fn unflatten(items: &[f64], text: &str, others: Array) -> JsValue;
 
     /// `details` alternates between names and values.
     #[wasm_bindgen(js_name = newError)]

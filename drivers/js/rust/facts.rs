@@ -9,7 +9,7 @@ use wasm_bindgen::JsValue;
 
 use crate::bridge::new_fact;
 use crate::errors::Failure;
-use crate::payload::Value;
+use crate::payload::Incoming;
 
 pub(crate) struct Facts {
     topic: LastText<String>,
@@ -27,7 +27,7 @@ impl Facts {
     }
 
     pub(crate) fn convert(&mut self, fact: &Delivery) -> Result<JsValue, Failure> {
-        let Value(payload) = fact.decode().map_err(NodeError::Payload)?;
+        let Incoming(payload) = fact.decode().map_err(NodeError::Payload)?;
         let flags = [fact.late(), fact.historic(), fact.sealed(), fact.anycast()];
         let name = fact.name().map(|name| self.name.of(name));
         Ok(new_fact(

@@ -21,7 +21,7 @@ use crate::bridge::{Sockets, warn};
 use crate::driver::{Driver, State};
 use crate::errors::Failure;
 use crate::key::Key;
-use crate::payload::Value;
+use crate::payload::Outgoing;
 use crate::renewal::{Admission, Renewal, latest_station_clock};
 use crate::sockets::DIAL_FAILURES;
 use crate::step::{Step, until};
@@ -149,21 +149,34 @@ impl Node {
         links.iter().map(describe).collect()
     }
 
-    /// Encodes `value`, which with `is_encoded` has the bytes of a payload. Hands it to the line,
-    /// and returns the number of the call, unless it is a submission that need not wait.
+    /// Encodes a value from its flat form. Without `items`, `others` holds an encoded payload.
+    /// Hands it to the line, and returns the number of the call, unless it is a submission that
+    /// need not wait.
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "each field of an object would cost a call"
+    )]
     pub fn offer(
         &self,
         topic: &str,
-        value: JsValue,
-        is_encoded: bool,
+        #[wasm_bindgen(unchecked_param_type = "number[]")] items: &[f64],
+        text: &str,
+        others: &Array,
         anycast: bool,
         ttl: Option<f64>,
         is_submission: bool,
     ) -> Result<Option<f64>, Failure> {
         let node = &self.0;
-        let mut request = match value.dyn_ref::<Uint8Array>().filter(|_| is_encoded) {
-            Some(cbor) => Publish::raw(node.context().realm_of(topic)?, topic, cbor.to_vec()),
-            None => steps::publication(node, topic, &Value(value))?,
+        let mut request = if items.is_empty() {
+            let cbor = others.get(0).unchecked_into::<Uint8Array>().to_vec();
+            Publish::raw(node.context().realm_of(topic)?, topic, cbor)
+        } else {
+            let value = Outgoing {
+                items,
+                text,
+                others,
+            };
+            steps::publication(node, topic, &value)?
         };
         if let Some(millis) = ttl {
             request = request.ttl(duration(millis));

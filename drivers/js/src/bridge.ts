@@ -7,6 +7,7 @@ import type { Member, PresenceChange } from "./presence.js";
 import type { Status } from "./view.js";
 
 export { warn } from "./errors.js";
+export { unflatten } from "./flat.js";
 export type { Sockets } from "./sockets.js";
 
 /** The last time that a `Date` can hold. */
@@ -74,13 +75,6 @@ export function newMember(
 export function newPresenceChange(kind: PresenceChange["kind"], subject: unknown): PresenceChange {
   if (kind === "status") return { kind, status: subject as Status };
   return { kind, member: subject as Member };
-}
-
-export function newMap(items: unknown[]): unknown {
-  const entries = pairs(items);
-  // Unlike an assignment, `fromEntries` makes `__proto__` an own property.
-  const hasTextKeys = entries.every(([key]) => typeof key === "string");
-  return hasTextKeys ? Object.fromEntries(entries) : new Map(entries);
 }
 
 export function newError(code: ErrorCode, message: string, details: unknown[]): TidingsError {

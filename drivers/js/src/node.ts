@@ -4,14 +4,14 @@ import { bytes, checkOptions, flag, millis, text } from "./arguments.js";
 import type { Engine } from "./engine.js";
 import { closed } from "./errors.js";
 import { yieldTask } from "./host.js";
-import { Cbor, type Payload } from "./items.js";
+import type { Payload } from "./items.js";
 import type { StoredKey } from "./key.js";
 import { Latest, type LatestOptions } from "./latest.js";
 import { Line } from "./line.js";
 import * as native from "./native.js";
 import { Opaque } from "./opaque.js";
 import { Parts } from "./parts.js";
-import { encodable } from "./payload.js";
+import { flatten } from "./payload.js";
 import { Presence } from "./presence.js";
 import { Reader, type ReadOptions } from "./reader.js";
 import { Service } from "./service.js";
@@ -233,15 +233,20 @@ export class Node extends Opaque implements AsyncDisposable {
 
   #offer(topic: string, payload: unknown, options: SendOptions, isSubmission: boolean) {
     checkOptions(options, ["anycast", "ttl", "signal"]);
-    const offer = () =>
-      this.#engine.node.offer(
-        text("the topic", topic),
-        encodable(payload),
-        payload instanceof Cbor,
+    const offer = () => {
+      const node = this.#engine.node;
+      text("the topic", topic);
+      const flat = flatten(payload);
+      return node.offer(
+        topic,
+        flat.items,
+        flat.text,
+        flat.others,
         flag("anycast", options.anycast),
         millis("ttl", options.ttl),
         isSubmission,
       );
+    };
     return this.#line.enter(offer, !isSubmission, options.signal);
   }
 }

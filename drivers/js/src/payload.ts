@@ -1,7 +1,8 @@
-/** Checks a value before it is sent. `rust/payload.rs` encodes the result. */
+/** Checks and flattens a value before it is sent. `rust/payload.rs` encodes the result. */
 
 import { isDate } from "./arguments.js";
 import { TidingsError } from "./errors.js";
+import { ARRAY, BOOLEAN, type Flat, MAP, NULL, NUMBER, OTHER, TEXT } from "./flat.js";
 import { Cbor } from "./items.js";
 
 // The core has the exact limits. These end the walk of a value that contains itself or is far too
@@ -10,67 +11,91 @@ const MAX_DEPTH = 100;
 const MAX_ITEMS = 131_008;
 const MAX_BYTES = 16 << 20;
 
-/** The way to the present part, and how much came before it. */
-interface Walk {
-  keys: unknown[];
-  items: number;
+/** The flat form so far, the way to the present part, and the length of the strings before it. */
+interface Walk extends Flat {
+  readonly keys: unknown[];
   bytes: number;
 }
 
-/** Returns the value with a `Map` in place of each object. An error names the faulty part. */
-export function encodable(value: unknown): unknown {
-  const walk = { keys: [], items: 0, bytes: 0 };
-  if (!(value instanceof Cbor)) return convert(value, walk);
-  count(value, walk);
-  return value;
+/** Returns the flat form, which for a `Cbor` has no items. An error names the faulty part. */
+export function flatten(value: unknown): Flat {
+  const walk: Walk = { items: [], text: "", others: [], keys: [], bytes: 0 };
+  if (value instanceof Cbor) {
+    count(value, walk);
+    walk.others.push(value);
+  } else add(value, walk);
+  return walk;
 }
 
 function count(value: unknown, walk: Walk): void {
   if (typeof value === "string" || value instanceof Uint8Array) walk.bytes += value.length;
   if (walk.bytes > MAX_BYTES) throw refuse([], "it has over 16 MiB; send it in parts");
-  walk.items += 1;
-  if (walk.items > MAX_ITEMS) throw refuse([], `it has over ${MAX_ITEMS} items; send it in parts`);
+  if (walk.items.length < 2 * MAX_ITEMS) return;
+  throw refuse([], `it has over ${MAX_ITEMS} items; send it in parts`);
 }
 
-function convert(value: unknown, walk: Walk): unknown {
-  const keys = walk.keys;
+function add(value: unknown, walk: Walk): void {
+  const { items, keys } = walk;
   count(value, walk);
-  switch (typeof value) {
-    case "boolean":
-      return value;
-    case "number":
-      if (Number.isFinite(value)) return value;
-      throw refuse(keys, `it is ${String(value)}; use null or a string`);
-    case "bigint":
-      if (BigInt.asIntN(64, value) === value) return value;
-      throw refuse(keys, "it does not fit in 64 signed bits; send it as a string or as bytes");
-    case "string":
-      if (value.isWellFormed()) return value;
-      throw refuse(keys, "it has a lone surrogate; send it as bytes");
-  }
-  if (value === null || (value instanceof Uint8Array && !(value instanceof Cbor))) return value;
-  if (keys.length > MAX_DEPTH) throw refuse([], "it contains itself, or is nested too deeply");
-  // `undefined` and dates become what `JSON.stringify` makes of them.
-  if (Array.isArray(value)) return Array.from(value, (item, at) => part(item ?? null, walk, at));
-  if (isDate(value)) {
-    if (!Number.isNaN(value.getTime())) return value.toISOString();
-    throw refuse(keys, "it is an invalid Date; use null or a string");
-  }
-  const map = new Map<unknown, unknown>();
-  for (const [key, item] of entries(value, keys)) {
-    if (typeof key !== "string" && typeof key !== "bigint" && !Number.isSafeInteger(key)) {
-      throw refuse(keys, "a key is neither a string nor an integer; convert it");
+  if (typeof value === "string") {
+    if (!value.isWellFormed()) throw refuse(keys, "it has a lone surrogate; send it as bytes");
+    items.push(TEXT, value.length);
+    walk.text += value;
+  } else if (typeof value === "number") {
+    if (!Number.isFinite(value)) throw refuse(keys, `it is ${String(value)}; use null or a string`);
+    items.push(NUMBER, value);
+  } else if (typeof value === "boolean") {
+    items.push(BOOLEAN, Number(value));
+  } else if (value === null) {
+    items.push(NULL, 0);
+  } else if (typeof value === "bigint" && BigInt.asIntN(64, value) !== value) {
+    throw refuse(keys, "it does not fit in 64 signed bits; send it as a string or as bytes");
+  } else if (
+    typeof value === "bigint" ||
+    (value instanceof Uint8Array && !(value instanceof Cbor))
+  ) {
+    items.push(OTHER, walk.others.push(value) - 1);
+  } else if (keys.length > MAX_DEPTH) {
+    throw refuse([], "it contains itself, or is nested too deeply");
+  } else if (Array.isArray(value)) {
+    addArray(value, walk);
+  } else if (isDate(value)) {
+    if (Number.isNaN(value.getTime())) {
+      throw refuse(keys, "it is an invalid Date; use null or a string");
     }
-    if (item !== undefined) map.set(convert(key, walk), part(item, walk, key));
+    add(value.toISOString(), walk);
+  } else {
+    addMap(value, walk);
   }
-  return map;
 }
 
-function part(value: unknown, walk: Walk, key: unknown): unknown {
+// In arrays and maps, `undefined` becomes what `JSON.stringify` makes of it.
+function addArray(array: unknown[], walk: Walk): void {
+  const lengthAt = walk.items.push(ARRAY, 0) - 1;
+  let length = 0;
+  for (const item of array) addPart(item ?? null, walk, length++);
+  walk.items[lengthAt] = length;
+}
+
+function addMap(map: unknown, walk: Walk): void {
+  const sizeAt = walk.items.push(MAP, 0) - 1;
+  let size = 0;
+  for (const [key, item] of entries(map, walk.keys)) {
+    if (typeof key !== "string" && typeof key !== "bigint" && !Number.isSafeInteger(key)) {
+      throw refuse(walk.keys, "a key is neither a string nor an integer; convert it");
+    }
+    if (item === undefined) continue;
+    add(key, walk);
+    addPart(item, walk, key);
+    size += 1;
+  }
+  walk.items[sizeAt] = size;
+}
+
+function addPart(value: unknown, walk: Walk, key: unknown): void {
   walk.keys.push(key);
-  const result = convert(value, walk);
+  add(value, walk);
   walk.keys.pop();
-  return result;
 }
 
 function entries(value: unknown, keys: unknown[]): Iterable<[unknown, unknown]> {

@@ -98,6 +98,36 @@ describe("payloads", { concurrency: 4 }, () => {
     assert.deepEqual(payloads(await history(node, "demo/a")), JSON.parse(JSON.stringify(values)));
   });
 
+  it("each string, byte string and bigint of a value keeps its place", async (t) => {
+    const node = await opened(t, (await station(t)).address);
+    const texts = ["é", "", "ab", "\u{1f600}", "a€", "\ufeffc", "\u{1f600}\u{1f600}d", "e"];
+    const parts = texts.map((text, at) => [text, Uint8Array.of(at), 2n ** 60n + BigInt(at)]);
+    const value = Object.fromEntries(parts.map((part) => [part[0], part]));
+    await node.send("demo/a", value);
+    const [fact] = await history(node, "demo/a");
+    assert.deepEqual(fact.payload, value);
+    // The same mistake in both directions would otherwise pass.
+    for (const text of texts) {
+      const encoded = [0x83, 0x60 + Buffer.byteLength(text), ...Buffer.from(text), 0x41];
+      assert.ok(Buffer.from(fact.cbor).includes(Buffer.from(encoded)), text);
+    }
+  });
+
+  it("a getter may publish while its object is being encoded", async (t) => {
+    const node = await opened(t, (await station(t)).address);
+    await node.send("demo/a", {
+      a: "before",
+      b: {
+        get c() {
+          void node.submit("demo/a", ["inner"]);
+          return "after";
+        },
+      },
+    });
+    const outer = { a: "before", b: { c: "after" } };
+    assert.deepEqual(payloads(await history(node, "demo/a")), [["inner"], outer]);
+  });
+
   it("any other value is refused with its path, and uses no number", async (t) => {
     const node = await opened(t, (await station(t)).address);
     const cycle = [];
