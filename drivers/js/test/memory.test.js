@@ -9,7 +9,7 @@ it("the module's memory grows in few steps, and stays close to what a view holds
   const node = await opened(t, (await station(t)).address);
   // Node has modules of its own.
   const loaded = await Promise.all(instantiate.mock.calls.map((call) => call.result));
-  const { memory } = loaded.find((one) => one.instance?.exports.node_turn).instance.exports;
+  const { memory } = loaded.findLast((one) => one.instance).instance.exports;
   const view = await node.latest("demo/**", { sources: "open" });
   const [first, value, sizes] = [memory.buffer.byteLength, new Uint8Array(32 << 10), new Set()];
   assert.ok(first < 4 << 20, `an empty view has ${first} bytes`);

@@ -6,6 +6,7 @@
 
 mod likeness;
 mod locals;
+mod names;
 mod shrink;
 
 use std::error::Error;
@@ -26,9 +27,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     bindgen.typescript(true).omit_default_module_path(true);
     bindgen.remove_name_section(true).generate(folder)?;
     if shrinks {
-        let written = folder.join("native_bg.wasm");
-        let renumbered = locals::renumber(&fs::read(&written)?)?;
-        fs::write(&written, shrink::shrink(renumbered)?)?;
+        let paths = ["native_bg.wasm", "native.js"].map(|name| folder.join(name));
+        let shrunk = shrink::shrink(locals::renumber(&fs::read(&paths[0])?)?)?;
+        let (wasm, script) = names::shorten(&shrunk, &fs::read_to_string(&paths[1])?)?;
+        fs::write(&paths[0], wasm)?;
+        fs::write(&paths[1], script)?;
     }
     Ok(())
 }
