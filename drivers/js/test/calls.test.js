@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 
-import { eventually, PATIENCE } from "./support/processes.js";
+import WebSocket from "ws";
+
+import { eventually, PATIENCE, range } from "./support/processes.js";
 import { opened, realm, station } from "./support/stations.js";
 
 it("a call has a reply, or says why not", async (t) => {
@@ -33,6 +35,26 @@ it("a call has a reply, or says why not", async (t) => {
   await alice.close();
   await serving;
   await assert.rejects(alice.serve("demo", "echo"), { code: "closed" });
+});
+
+it("the calls of one task leave together, so that they can share a signature", async (t) => {
+  const { address, websocket } = await station(t);
+  const [target, caller] = [await opened(t, address), await opened(t, websocket, { WebSocket })];
+  const service = await target.serve("demo", "p");
+  void (async () => {
+    for await (const request of service) request.reply(request.body);
+  })();
+  const body = new Uint8Array(1000);
+  const call = () => caller.call("demo", target.id, "p", body);
+  // This fetches the target's key.
+  await call();
+
+  const send = t.mock.method(WebSocket.prototype, "send");
+  await Promise.all(range(3).map(call));
+  // TLS hides the frames, but only a request makes a write this long.
+  const requests = send.mock.calls.filter((it) => it.arguments[0].length > body.length);
+  assert.equal(requests.length, 1);
+  await target.close();
 });
 
 /** A service, and a function that calls it from another node. */
