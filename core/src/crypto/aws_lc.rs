@@ -84,8 +84,9 @@ mod tests {
 
     use proptest::collection::vec as bytes;
     use proptest::prelude::*;
+    use tidings_cipher as portable;
 
-    use super::super::{SecretKey, portable};
+    use super::super::SecretKey;
     use super::*;
 
     proptest! {

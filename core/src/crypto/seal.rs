@@ -6,12 +6,6 @@
 
 use core::fmt;
 
-#[cfg(any(test, feature = "aes-gcm"))]
-use chacha20poly1305::aead::AeadInOut;
-#[cfg(feature = "aes-gcm")]
-use chacha20poly1305::aead::consts::{U12, U16};
-#[cfg(test)]
-use chacha20poly1305::{ChaCha20Poly1305, KeyInit};
 use hkdf::Hkdf;
 use sha2::Sha384;
 #[cfg(not(feature = "aws-lc"))]
@@ -337,24 +331,6 @@ impl fmt::Display for OpenError {
 }
 
 impl core::error::Error for OpenError {}
-
-/// Decrypts `ct`, a ciphertext followed by its tag, in place.
-#[cfg(feature = "aes-gcm")]
-#[inline]
-pub(super) fn open_detached<'t>(
-    cipher: &impl AeadInOut<NonceSize = U12, TagSize = U16>,
-    nonce: &[u8; 12],
-    aad: &[u8],
-    ct: &'t mut [u8],
-) -> Result<&'t mut [u8], OpenError> {
-    let (text, tag) = ct.split_last_chunk_mut().ok_or(OpenError::TagInvalid)?;
-    let tag: &[u8; SEAL_TAG] = tag;
-    let opened = cipher.decrypt_inout_detached(nonce.into(), aad, (&mut *text).into(), tag.into());
-    match opened {
-        Ok(()) => Ok(text),
-        Err(_) => Err(OpenError::TagInvalid),
-    }
-}
 
 /// Encodes the associated data. Returns `None` if the topic is too long.
 fn aad<'b>(context: &SealContext<'_>, buffer: &'b mut [u8; MAX_AAD]) -> Option<&'b [u8]> {

@@ -10,7 +10,7 @@ use aes_gcm::aead::AeadInOut;
 use aes_gcm::{Aes256Gcm, KeyInit};
 use zeroize::Zeroize;
 
-use super::seal::{MAX_AAD, derive_under, open_detached, wiping_stack};
+use super::seal::{MAX_AAD, derive_under, wiping_stack};
 use super::{OpenError, PeriodKey, SEAL_TAG, SealContext, SealError};
 use crate::NodeId;
 use crate::topic::MAX_TOPIC_BYTES;
@@ -76,7 +76,14 @@ impl AesSubkey {
     ) -> Result<&'t mut [u8], OpenError> {
         let mut buffer = [0; MAX_AAD];
         let aad = aad(context, &mut buffer).ok_or(OpenError::TagInvalid)?;
-        wiping_stack(|| open_detached(&self.cipher(), nonce, aad, ct))
+        let (text, tag) = ct.split_last_chunk_mut().ok_or(OpenError::TagInvalid)?;
+        let tag: &[u8; SEAL_TAG] = tag;
+        let opened = wiping_stack(|| {
+            self.cipher()
+                .decrypt_inout_detached(nonce.into(), aad, (&mut *text).into(), tag.into())
+        });
+        opened.map_err(|_| OpenError::TagInvalid)?;
+        Ok(text)
     }
 
     fn cipher(&self) -> Aes256Gcm {

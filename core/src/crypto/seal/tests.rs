@@ -3,6 +3,7 @@ use std::string::String;
 use std::vec;
 use std::vec::Vec;
 
+use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit};
 use proptest::prelude::*;
 use sha2::{Digest, Sha256};
 

@@ -13,8 +13,6 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt;
 
-use chacha20poly1305::aead::AeadInOut;
-use chacha20poly1305::{ChaCha20Poly1305, KeyInit};
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
@@ -268,8 +266,7 @@ impl MessageKey {
         let start = out.len();
         out.reserve_exact(plain.len() + SEAL_TAG);
         out.extend_from_slice(plain);
-        let text = (&mut out[start..]).into();
-        let tag = (self.cipher()).encrypt_inout_detached(nonce.into(), &[], text);
+        let tag = tidings_cipher::encrypt(&self.0, *nonce, &[], &mut out[start..]);
         out.extend_from_slice(&tag.expect("a body is within the cipher's limit"));
         out
     }
@@ -277,13 +274,7 @@ impl MessageKey {
     fn open(&self, nonce: &[u8; 12], ct: &[u8]) -> Option<Vec<u8>> {
         let (text, tag) = ct.split_last_chunk::<SEAL_TAG>()?;
         let mut text = text.to_vec();
-        self.cipher()
-            .decrypt_inout_detached(nonce.into(), &[], text.as_mut_slice().into(), tag.into())
-            .ok()?;
+        tidings_cipher::decrypt_in_place(&self.0, *nonce, &[], &mut text, tag)?;
         Some(text)
-    }
-
-    fn cipher(&self) -> ChaCha20Poly1305 {
-        ChaCha20Poly1305::new((&**self.0).into())
     }
 }
