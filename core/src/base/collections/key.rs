@@ -67,13 +67,11 @@ pub(crate) fn fold(product: u128) -> u64 {
 /// The first 16 bytes as little-endian words.
 #[inline]
 fn first_words(bytes: &[u8]) -> [u64; 2] {
-    let mut words = [0; 2];
-    for (word, chunk) in words.iter_mut().zip(bytes.chunks_exact(8)) {
-        let mut eight = [0; 8];
-        eight.copy_from_slice(chunk);
-        *word = u64::from_le_bytes(eight);
+    match *bytes.as_chunks().0 {
+        [] => [0, 0],
+        [first] => [u64::from_le_bytes(first), 0],
+        [first, second, ..] => [u64::from_le_bytes(first), u64::from_le_bytes(second)],
     }
-    words
 }
 
 macro_rules! bytes_key {
