@@ -85,7 +85,8 @@ impl TargetKeys {
             needs_single,
         };
         self.keys.insert(owner, key);
-        self.ends_at.get_or_insert(now.saturating_add(KEY_LIFE));
+        self.ends_at
+            .get_or_insert_with(|| now.saturating_add(KEY_LIFE));
     }
 
     pub(super) fn remove(&mut self, target: NodeId) {
