@@ -20,7 +20,7 @@ pub(super) fn sha256(message: &[u8]) -> [u8; 32] {
 }
 
 /// Encrypts `text` in place, and returns the tag.
-pub(super) fn encrypt(
+pub(crate) fn encrypt(
     key: &[u8; 32],
     nonce: [u8; 12],
     aad: &[u8],
@@ -32,7 +32,7 @@ pub(super) fn encrypt(
 }
 
 /// Decrypts `ct` into `text`, which has the same length.
-pub(super) fn decrypt(
+pub(crate) fn decrypt(
     key: &[u8; 32],
     nonce: [u8; 12],
     aad: &[u8],

@@ -8,12 +8,9 @@ use core::fmt;
 
 use hkdf::Hkdf;
 use sha2::Sha384;
-#[cfg(not(feature = "aws-lc"))]
-use tidings_cipher as cipher;
 use zeroize::Zeroize;
 
-#[cfg(feature = "aws-lc")]
-use super::aws_lc as cipher;
+use super::cipher;
 use super::{SignError, sha256};
 use crate::topic::MAX_TOPIC_BYTES;
 use crate::wire::cbor::{Sink, SliceSink, Writer};

@@ -17,7 +17,7 @@ use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use super::exchange::{self, Exchange, Secret, Suite, draw};
-use crate::crypto::{SEAL_TAG, SEPARATOR};
+use crate::crypto::{SEAL_TAG, SEPARATOR, cipher};
 use crate::wire::object::{REPLY_LABEL, REQUEST_LABEL, SHARED_CONTEXT_LABEL, SHARED_KEY_LABEL};
 use crate::{Entropy, NodeId, RealmId, WallMs};
 
@@ -266,15 +266,15 @@ impl MessageKey {
         let start = out.len();
         out.reserve_exact(plain.len() + SEAL_TAG);
         out.extend_from_slice(plain);
-        let tag = tidings_cipher::encrypt(&self.0, *nonce, &[], &mut out[start..]);
+        let tag = cipher::encrypt(&self.0, *nonce, &[], &mut out[start..]);
         out.extend_from_slice(&tag.expect("a body is within the cipher's limit"));
         out
     }
 
     fn open(&self, nonce: &[u8; 12], ct: &[u8]) -> Option<Vec<u8>> {
-        let (text, tag) = ct.split_last_chunk::<SEAL_TAG>()?;
-        let mut text = text.to_vec();
-        tidings_cipher::decrypt_in_place(&self.0, *nonce, &[], &mut text, tag)?;
+        let (ct, tag) = ct.split_last_chunk::<SEAL_TAG>()?;
+        let mut text = alloc::vec![0; ct.len()];
+        cipher::decrypt(&self.0, *nonce, &[], (ct, tag), &mut text)?;
         Some(text)
     }
 }
