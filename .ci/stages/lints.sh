@@ -3,7 +3,7 @@
 format() {
     cargo fmt --all --check
     local crate
-    for crate in fuzz benches/peers drivers/js/bindgen; do
+    for crate in fuzz benches/peers benches/features drivers/js/bindgen; do
         cargo fmt --manifest-path "$crate/Cargo.toml" --check
     done
 }

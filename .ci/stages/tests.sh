@@ -111,6 +111,8 @@ benches() {
     cargo test --locked -p tidings-benches --bench paths
     cargo run --locked --profile dist -p tidings-benches --example instructions
     cargo clippy --locked --manifest-path benches/peers/Cargo.toml --target-dir "$target" -- -D warnings
+    cp Cargo.lock benches/features
+    cargo clippy --manifest-path benches/features/Cargo.toml --target-dir "$target" -- -D warnings
 }
 
 # built PATH ARGUMENT...: runs a program from the test build, so that nothing is compiled twice.

@@ -1,15 +1,20 @@
-// One process of the comparison. It prints the CPU time of all its threads for each message.
-// Usage: node client.js CLIENT ROLE ADDRESS COUNT
+// The JavaScript client of the comparison with NATS. benches/features/processes.py describes its
+// argument and its output.
+
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
 
 import { nats, tidings } from "./clients.js";
 
-const [client, role, address = "", count] = process.argv.slice(2);
-let began = process.cpuUsage();
-const run = client === "nats" ? nats : tidings;
-await run(/** @type {import("./clients.js").Role} */ (role), address, Number(count), () => {
-  console.log("ready");
-  began = process.cpuUsage();
-});
-const { user, system } = process.cpuUsage(began);
-console.log(`micros ${(user + system) / Number(count)} each`);
+const job = JSON.parse(process.argv[2] ?? "");
+if (job.address.endsWith(".json")) job.address = readFileSync(job.address, "utf8");
+
+/** @type {import("./clients.js").Report} */
+function report(line) {
+  console.log(line);
+  return once(process.stdin, "data");
+}
+
+await (job.system === "nats" ? nats : tidings)(job, report);
+await report("done");
 process.exit();

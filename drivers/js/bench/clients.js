@@ -1,69 +1,153 @@
-// The two ends of a benchmark. They run under Node, and those of tidings also in a page.
+// Plays each role with tidings and with nats.js. The client of tidings also runs in a page.
 
-const TOPIC = "bench/a";
-const SUBJECT = "bench.a";
-const BYTES = 256;
-/** The most publications without an acknowledgement that nats.js is allowed. */
-const WINDOW = 1000;
+const TOPIC = "bench/load/data";
+const SUBJECT = "bench.data";
+const PATIENCE = 60_000;
 
 /**
- * @typedef {"receive" | "pipelined" | "awaited"} Role
- * @typedef {(role: Role, address: string, count: number, start: () => unknown) => Promise<void>} Client
- * A client calls `start` once it is connected, and returns after the last message.
+ * @typedef {object} Job
+ * @property {string} role
+ * @property {string} address
+ * @property {string} [certificate]
+ * @property {"open" | "invited"} sources
+ * @property {string} [service]
+ * @property {number} count
+ * @property {number} size
+ * @property {boolean} [nested]
+ * @property {number} at_once
+ *
+ * @typedef {(line: string) => Promise<unknown>} Report
+ * @typedef {(job: Job, report: Report) => Promise<void>} Client
+ * A client awaits `report` once it is connected, and returns after the last message.
  */
 
-/** @param {number} number */
-function message(number) {
-  const bytes = new Uint8Array(BYTES);
-  [bytes[0], bytes[1], bytes[2]] = [number, number >> 8, number >> 16];
-  return bytes;
-}
-
 /**
- * @param {unknown} payload
+ * @param {Job} job
  * @param {number} number
  */
-function check(payload, number) {
-  const [low = 0, middle = 0, high = 0] = /** @type {Uint8Array} */ (payload);
-  if ((low | (middle << 8) | (high << 16)) !== number) throw new Error(`${number} is missing`);
+function bytes(job, number) {
+  const all = new Uint8Array(job.size);
+  [all[0], all[1], all[2]] = [number, number >> 8, number >> 16];
+  return all;
+}
+
+/** @param {Job} job */
+function records(job) {
+  return Array.from({ length: job.nested ? job.size : 0 }, (_, id) => {
+    return { id, name: `item ${id}`, tags: ["red", "large"], place: { x: id + 0.37, free: true } };
+  });
+}
+
+/**
+ * @param {Job} job
+ * @param {number} number
+ * @param {any} value
+ */
+function check(job, number, value) {
+  const found = job.nested ? value.number : value[0] | (value[1] << 8) | (value[2] << 16);
+  const { length } = job.nested ? value.items : value;
+  if (found !== number || length !== job.size) throw new Error(`message ${number} is missing`);
+}
+
+/**
+ * Runs `step` for each number, with up to `job.at_once` of them pending.
+ * @param {Job} job
+ * @param {(number: number) => Promise<unknown>} step
+ */
+async function inTurns(job, step) {
+  let next = 0;
+  const lanes = Array.from({ length: job.at_once }, async () => {
+    while (next < job.count) await step(next++);
+  });
+  await Promise.all(lanes);
 }
 
 /** @type {Client} */
-export async function tidings(role, address, count, start) {
-  const node = await (await import("tidings")).open(address);
-  const reader = role === "receive" ? await node.read(TOPIC, { sources: "open" }) : undefined;
-  await start();
-  for (let number = 0; number < count; number++) {
-    if (reader) check((await reader.nextFact())?.payload, number);
-    else if (role === "pipelined") await node.submit(TOPIC, message(number));
-    else await node.send(TOPIC, message(number));
+export async function tidings(job, report) {
+  const [{ open }, { role, count, sources }] = [await import("tidings"), job];
+  // This also loads the module, which the role "open" must not count.
+  const node = await open(job.address);
+  if (role === "open") await node.close();
+  let reader = role === "read" ? await node.read(TOPIC, { sources }) : undefined;
+  const service = role === "serve" ? await node.serve("bench", "echo") : undefined;
+  await report(`ready ${node.id}`);
+  if (role === "replay") reader = await node.read(TOPIC, { sources, since: "start" });
+  if (reader) {
+    for (let n = 0; n < count; n++) check(job, n, (await reader.nextFact())?.payload);
+  } else if (service) {
+    for (let n = 0; n < count; n++) {
+      const request = await service.next();
+      request?.reply(request.body);
+    }
+  } else if (role === "view") {
+    const view = await node.latest("bench/load/*", { sources });
+    for (let n = 0; n < count; n++) check(job, n, view.get(`bench/load/${n}`)?.payload);
+  } else if (role === "call") {
+    await inTurns(job, async (n) => {
+      check(job, n, await node.call("bench", job.service ?? "", "echo", bytes(job, n)));
+    });
+  } else if (role === "open") {
+    for (let n = 0; n < count; n++) {
+      const fresh = await open(job.address);
+      await fresh.send(TOPIC, bytes(job, n));
+      await fresh.close();
+    }
+  } else {
+    const items = records(job);
+    for (let number = 0; number < count; number++) {
+      const value = job.nested ? { number, items } : bytes(job, number);
+      await (role === "send" ? node.send(TOPIC, value) : node.submit(TOPIC, value));
+    }
+    await node.flush();
   }
-  await node.flush();
 }
 
 /** @type {Client} */
-export async function nats(role, address, count, start) {
+export async function nats(job, report) {
   const { connect } = await import("@nats-io/transport-node");
-  const { jetstreamManager } = await import("@nats-io/jetstream");
-  const manager = await jetstreamManager(await connect({ servers: address }));
-  await manager.streams.add({ name: "bench", subjects: [SUBJECT] });
-  const stream = manager.jetstream();
+  const { DeliverPolicy, jetstream } = await import("@nats-io/jetstream");
+  const { role, count } = job;
+  const options = { servers: job.address, tls: { caFile: job.certificate } };
+  const client = await connect(options);
+  const stream = jetstream(client, { timeout: PATIENCE });
+  const subscribe = async () => (await stream.consumers.getPushConsumer("bench")).consume();
+  const messages = role === "read" ? await subscribe() : undefined;
+  const requests = role === "serve" ? client.subscribe("echo", { max: count }) : undefined;
+  await client.flush();
+  await report("ready");
   let number = 0;
-  if (role === "receive") {
-    const messages = await (await stream.consumers.get("bench")).consume({ max_messages: WINDOW });
-    start();
-    for await (const { data } of messages) {
-      check(data, number++);
+  if (role === "read" || role === "replay") {
+    for await (const message of messages ?? (await subscribe())) {
+      check(job, number++, job.nested ? message.json() : message.data);
       if (number === count) return;
     }
+    throw new Error(`message ${number} is missing`);
+  } else if (requests) {
+    for await (const request of requests) request.respond(request.data);
+  } else if (role === "view") {
+    // This is the consumer with which @nats-io/kv watches a bucket.
+    const watch = { deliver_policy: DeliverPolicy.LastPerSubject, filter_subjects: "$KV.bench.>" };
+    const consumer = await stream.consumers.getPushConsumer("KV_bench", watch);
+    const values = new Map();
+    for await (const { subject, data } of await consumer.consume()) {
+      if (values.set(subject, data).size === count) break;
+    }
+    for (let n = 0; n < count; n++) check(job, n, values.get(`$KV.bench.${n}`));
+  } else if (role === "call") {
+    await inTurns(job, async (n) => {
+      check(job, n, (await client.request("echo", bytes(job, n), { timeout: PATIENCE })).data);
+    });
+  } else if (role === "open") {
+    for (let n = 0; n < count; n++) {
+      const fresh = await connect(options);
+      await jetstream(fresh).publish(SUBJECT, bytes(job, n));
+      await fresh.close();
+    }
+  } else {
+    const items = records(job);
+    await inTurns(job, (number) => {
+      const value = job.nested ? JSON.stringify({ number, items }) : bytes(job, number);
+      return stream.publish(SUBJECT, value);
+    });
   }
-  start();
-  /** @type {Promise<unknown>[]} */
-  const pending = [];
-  const window = role === "pipelined" ? WINDOW : 1;
-  for (; number < count; number++) {
-    await pending[number % window];
-    pending[number % window] = stream.publish(SUBJECT, message(number));
-  }
-  await Promise.all(pending);
 }
