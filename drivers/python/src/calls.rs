@@ -10,13 +10,14 @@ use tidings_mio::{IncomingCall, Node};
 
 use crate::errors::{Closed, Failure};
 use crate::owned::Owned;
-use crate::step::{Step, until};
+use crate::step::{Lookout, Step, until};
 
 /// The step that sends a request and waits for the reply.
 pub(crate) fn call(node: &Owned<Node>, call: Call) -> PyResult<Step> {
-    Step::new(node, |node| async move {
+    let step = Step::new(node, |node| async move {
         Ok(until(&node, steps::call(&node, &call)?).await?)
-    })
+    });
+    Ok(step?.watched(Lookout::Ahead))
 }
 
 /// The step that waits until a station passes a procedure's calls to this node.

@@ -9,12 +9,14 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Waker;
 use std::time::Duration;
 
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDateTime, PyDelta};
 use tidings::tally::Demand;
 use tidings::{Start, WallMs};
+use tidings_common::node::Driver;
 use tidings_mio::{Node, NodeError, Read, Since};
 
 use crate::arguments;
@@ -23,7 +25,7 @@ use crate::fact::Fact;
 use crate::notice::Notice;
 use crate::overdue::Awaited;
 use crate::owned::Owned;
-use crate::step::{Step, until};
+use crate::step::{Lookout, Queue, Step, until};
 
 /// The options of `read`, from the attributes of `_types.ReadOptions`.
 #[derive(FromPyObject)]
@@ -164,9 +166,10 @@ impl Reader {
         take: fn(&mut tidings_mio::Reader, &[String]) -> Result<Option<T>, NodeError>,
     ) -> PyResult<Step> {
         let shared = Arc::clone(&self.0);
-        Step::new(&self.0.node, |node| async move {
+        let step = Step::new(&self.0.node, |node| async move {
             until(&node, || shared.attempt(take).transpose()).await
-        })
+        });
+        Ok(step?.watched(Lookout::Queue(Arc::<Shared>::downgrade(&self.0))))
     }
 
     fn with<T>(
@@ -201,6 +204,23 @@ impl Shared {
             }
             None => Ok(Some(None)),
         }
+    }
+}
+
+/// The few notices that the client makes only when it is polled wait for Python's periodic poll.
+impl Queue for Shared {
+    fn is_idle(&self, waker: &Waker) -> bool {
+        let Ok(node) = self.node.for_step() else {
+            return false;
+        };
+        // This comes first, so that no turn can end unnoticed after the look at the queue.
+        node.wake_after_turn(waker);
+        let status = self
+            .reader
+            .lock_for_step()
+            .as_ref()
+            .and_then(tidings_mio::Reader::status);
+        status.is_some_and(|status| status.queued == 0) && !node.is_closed()
     }
 }
 

@@ -212,3 +212,33 @@ def test_a_cancelled_close_closes_and_logs_what_is_left(server, caplog):
 
     asyncio.run(main())
     assert "closing a node: 1 publication got no answer" in caplog.text
+
+
+def test_a_fact_does_not_run_the_tasks_of_other_readers(station, node, monkeypatch):
+    monkeypatch.setattr(tidings._loop_wait, "SLICE", PATIENCE)
+    sleep, sleepers = tidings._loop_wait._Waiters.sleep, []
+
+    def counted(*arguments):
+        sleepers.append(asyncio.current_task())
+        return sleep(*arguments)
+
+    monkeypatch.setattr(tidings._loop_wait._Waiters, "sleep", counted)
+
+    async def main():
+        async with aio.open(station.address) as other:
+            quiet, busy = [await other.read(f"demo/{name}", sources="open") for name in "ab"]
+            service = await other.serve("demo", "p")
+            reading = asyncio.create_task(quiet.next_fact())
+            calling = asyncio.create_task(other.call("demo", other.id, "p", timeout=PATIENCE))
+            request = await service.next()
+            for number in range(20):
+                await asyncio.gather(
+                    busy.next_fact(), asyncio.to_thread(node.send, "demo/b", number)
+                )
+            assert [sleepers.count(reading), sleepers.count(calling)] == [1, 1]
+            request.reply(b"late")
+            assert await calling == b"late"
+            quiet.close()
+            assert await reading is None
+
+    asyncio.run(main())
