@@ -6,6 +6,7 @@
 
 use tidings::StationRef;
 use tidings_common::internal::MAX_WEBSOCKET_WRITE;
+use wasm_bindgen::prelude::*;
 
 use crate::bridge::Sockets;
 
@@ -20,6 +21,12 @@ pub(crate) const DIAL_FAILURES: [&str; 4] = [
 ];
 /// A socket counts as full while it has this many bytes to send.
 const MAX_BACKLOG: usize = 256 * 1024;
+
+/// The most bytes of an outgoing WebSocket message.
+#[wasm_bindgen(js_name = maxWebSocketWrite)]
+pub fn max_websocket_write() -> usize {
+    MAX_WEBSOCKET_WRITE
+}
 
 enum Order {
     AllowReading(bool),
@@ -83,10 +90,7 @@ impl Orders {
                 Order::AllowReading(is_allowed) => sockets.allow_reading(station, is_allowed),
                 Order::Dial => sockets.dial(station),
                 Order::HangUp => sockets.hang_up(station),
-                Order::Write(bytes) => {
-                    let parts = bytes.chunks(MAX_WEBSOCKET_WRITE);
-                    parts.for_each(|part| sockets.write(station, part));
-                }
+                Order::Write(bytes) => sockets.write(station, &bytes),
             }
         }
     }

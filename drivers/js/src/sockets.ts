@@ -2,6 +2,7 @@
 
 import { invalid, messageOf, warn } from "./errors.js";
 import { nodeProcess } from "./host.js";
+import { maxWebSocketWrite } from "./native.js";
 import type { WebSocketConstructor } from "./types.js";
 
 const SUBPROTOCOL = "tidings.1";
@@ -22,7 +23,8 @@ export type SocketEvent =
 type Report = (event: SocketEvent) => void;
 
 interface Socket {
-  write(bytes: Uint8Array<ArrayBuffer>): void;
+  /** `bytes` is valid only during the call. */
+  write(bytes: Uint8Array): void;
   backlog(): number;
   /** A WebSocket cannot pause, so the module ends its link if too much arrives during a pause. */
   allowReading?(isAllowed: boolean): void;
@@ -61,7 +63,7 @@ export class Sockets {
   }
 
   write(station: number, bytes: Uint8Array): void {
-    this.#sockets[station]?.write(bytes.slice());
+    this.#sockets[station]?.write(bytes);
   }
 
   backlog(station: number): number {
@@ -110,7 +112,10 @@ function webSocket(url: string, given: WebSocketConstructor | undefined) {
     };
     return {
       write(bytes) {
-        if (socket.readyState === socket.OPEN) socket.send(bytes);
+        // `send` might call the node, whose memory could then grow and invalidate `bytes`.
+        const [parts, most] = [[] as Uint8Array<ArrayBuffer>[], maxWebSocketWrite()];
+        for (let at = 0; at < bytes.length; at += most) parts.push(bytes.slice(at, at + most));
+        for (const part of parts) if (socket.readyState === socket.OPEN) socket.send(part);
       },
       backlog: () => socket.bufferedAmount,
       close: () => socket.close(),
@@ -136,7 +141,7 @@ function tcp(url: string) {
     });
     socket.on("close", () => report({ kind: "ended", reason }));
     return {
-      write: (bytes) => void socket.write(bytes),
+      write: (bytes) => void socket.write(bytes.slice()),
       backlog: () => socket.writableLength,
       allowReading: (isAllowed) => void (isAllowed ? socket.resume() : socket.pause()),
       close() {

@@ -73,6 +73,19 @@ describe("links", { concurrency: 4 }, () => {
     assert.match(await eventually(() => reasons.find(Boolean)), /closed/);
   });
 
+  it("a WebSocket message holds at most one TLS record's bytes", async (t) => {
+    const lengths = [];
+    class Measured extends WebSocket {
+      send(bytes) {
+        lengths.push(bytes.length);
+        super.send(bytes);
+      }
+    }
+    const node = await opened(t, (await station(t)).websocket, { WebSocket: Measured });
+    await node.send("demo/a", new Uint8Array(100_000));
+    assert.equal(Math.max(...lengths), 16 * 1024 + 22);
+  });
+
   it("a station warns of a trusted proxy that names no client", async (t) => {
     const server = await station(t, { flags: ["--trusted-proxy", "127.0.0.1", "--admit", "open"] });
     class Forwarded extends WebSocket {
