@@ -1,6 +1,6 @@
 //! Plays each role with async-nats.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 
 use async_nats::jetstream::consumer::push::{Ordered, OrderedConfig};
 use async_nats::jetstream::{self, Context, kv, stream};
@@ -126,9 +126,11 @@ async fn read(job: &Job, mut messages: Ordered) -> Result {
     report("done").await
 }
 
+#[expect(clippy::disallowed_types, reason = "nothing iterates over the map")]
 async fn view(job: &Job, context: &Context) -> Result {
     let bucket = context.get_key_value("bench").await?;
-    let (mut entries, mut values) = (bucket.watch_with_history(">").await?, HashMap::new());
+    let mut entries = bucket.watch_with_history(">").await?;
+    let mut values = std::collections::HashMap::new();
     while values.len() < job.count as usize {
         let entry = entries.next().await.ok_or("the watch has ended")??;
         values.insert(entry.key, entry.value);
