@@ -1,4 +1,4 @@
-//! Serves or calls the procedure `echo`. `release.py` compiles this with the crates of each version.
+//! Serves or calls the procedure `echo`. `release.py` compiles this with each version's crates.
 //!
 //! With a target's id, it reads numbers from its input, and makes that many calls at once for each.
 
