@@ -163,11 +163,12 @@ impl Station {
 
     /// Starts a station with exactly these arguments.
     pub(crate) fn start_with(args: &[&str]) -> Self {
+        let log = tempfile::NamedTempFile::new().unwrap();
         let mut command = tidings(&["station"]);
         command
             .args(args)
             .stdout(Stdio::piped())
-            .stderr(Stdio::null());
+            .stderr(log.reopen().unwrap());
         let mut process = Running::start(&mut command);
         let mut lines = BufReader::new(process.0.stdout.take().unwrap()).lines();
         let address = lines.find_map(|line| {
@@ -175,7 +176,10 @@ impl Station {
                 .split_once("sub ")
                 .and_then(|(_, line)| Some(line.split_once("--station ")?.1.to_owned()))
         });
-        Self::of(process, address.unwrap())
+        let Some(address) = address else {
+            panic!("the station has ended: {:?}", std::fs::read_to_string(log));
+        };
+        Self::of(process, address)
     }
 }
 

@@ -128,7 +128,7 @@ fn a_subscriber_of_an_organisation_learns_that_invited_members_are_no_delegates(
     let reader = site.start("sub demo/acme/news --config alice/node.toml --from org:acme");
     let reader = reader.awaits("carried by");
     publish(&site, "bob", "-m hello").exits(0);
-    reader.awaits("use --from members");
+    reader.awaits("use --from invited");
 }
 
 /// In each round, two commands race for every name, and `up` may be killed meanwhile.
