@@ -117,7 +117,8 @@ pub struct Service {
 impl Service {
     /// Waits for the next request. Returns `None` once the node has closed. Cancel safe.
     ///
-    /// It yields between two requests, so that the node can send the reply to the first.
+    /// In a task, or on a runtime with one thread, it yields between two requests, so that the node
+    /// can send the reply to the first. Many quick calls cost less if `main` takes the requests.
     pub async fn next(&self) -> Option<IncomingCall> {
         // Tokio's budget would allow 128 requests in a row, however long each of them takes.
         if self.owes_turn.swap(false, Ordering::Relaxed) {

@@ -54,16 +54,20 @@ impl Remote {
     }
 }
 
-/// Runs a test as a task, as the loop of a service usually runs.
-fn with_remote<F: Future<Output = ()> + Send + 'static>(test: impl FnOnce(Arc<Remote>) -> F) {
+fn start_remote() -> Arc<Remote> {
     let runtime = Runtime::new().unwrap();
     let station = runtime.block_on(station().start()).unwrap();
     let caller = runtime.block_on(up(node(3, &station)));
-    let remote = Arc::new(Remote {
+    Arc::new(Remote {
         station,
         caller,
         runtime,
-    });
+    })
+}
+
+/// Runs a test as a task, as the loop of a service usually runs.
+fn with_remote<F: Future<Output = ()> + Send + 'static>(test: impl FnOnce(Arc<Remote>) -> F) {
+    let remote = start_remote();
     let own = Builder::new_current_thread().enable_all().build().unwrap();
     own.block_on(own.spawn(test(Arc::clone(&remote)))).unwrap();
 }
@@ -98,6 +102,31 @@ fn each_reply_leaves_before_the_work_on_the_next_request_blocks_the_thread() {
         let (_node, service, results) = remote.call(100, TIMEOUT).await;
         answer_in_lockstep(&service, results, 100).await;
     });
+}
+
+#[test]
+fn each_reply_leaves_beside_one_worker_thread_whether_or_not_the_service_is_a_task() {
+    for is_task in [false, true] {
+        let (remote, mut builder) = (start_remote(), Builder::new_multi_thread());
+        let own = builder.worker_threads(1).enable_all().build().unwrap();
+        let (_node, service, results) = own.block_on(remote.call(100, TIMEOUT));
+        let serve = async move { answer_in_lockstep(&service, results, 100).await };
+        match is_task {
+            true => own.block_on(own.spawn(serve)).unwrap(),
+            false => own.block_on(serve),
+        }
+    }
+}
+
+#[test]
+fn a_service_beside_worker_threads_takes_queued_requests_without_yielding() {
+    let (remote, own) = (start_remote(), Runtime::new().unwrap());
+    let (_node, service, _results) = own.block_on(remote.call(10, TIMEOUT));
+    for _ in 0..10 {
+        let mut next = pin!(service.next());
+        let first_poll = poll_fn(|context| Poll::Ready(next.as_mut().poll(context)));
+        assert!(matches!(own.block_on(first_poll), Poll::Ready(Some(_))));
+    }
 }
 
 #[test]
