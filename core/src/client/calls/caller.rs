@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 
 use zeroize::Zeroizing;
 
-use super::target_keys::TargetKeys;
+use super::target_keys::{Sharing, TargetKeys};
 use super::types::{Envelope, Kind, ttl_until};
 use crate::base::deadlines::Deadlines;
 use crate::call::{
@@ -65,6 +65,8 @@ pub(in crate::client) struct Caller {
     attempts: BTreeMap<MessageId, Attempt>,
     deadlines: Deadlines<CallId>,
     keys: TargetKeys,
+    /// Present from the application's first call on.
+    sharing: Option<Sharing>,
     /// The calls that need their next message.
     unsent: VecDeque<CallId>,
     /// The calls of key pulls that have just got their target's key.
@@ -77,6 +79,11 @@ impl Caller {
     /// processes that use the same key.
     pub(in crate::client) fn inbox(&mut self, entropy: &mut Entropy) -> [u8; 8] {
         *self.inbox.get_or_insert_with(|| call::draw(entropy))
+    }
+
+    /// Lets the requests of the application's calls share a key exchange.
+    pub(in crate::client) fn start_sharing(&mut self) {
+        self.sharing = Some(Sharing::new());
     }
 
     pub(in crate::client) fn len(&self) -> usize {
@@ -154,7 +161,8 @@ impl Caller {
                     deadline,
                 };
                 // A pull is rare, and a context would keep its group keys within reach.
-                let form = (suite, open.needs_single || open.call.is_pull);
+                let is_single = open.needs_single || open.call.is_pull;
+                let form = (suite, self.sharing.filter(|_| !is_single));
                 let sealed = self.keys.seal(form, &context, &open.call.body, entropy)?;
                 let (key_id, enc, ct) = (&sealed.key_id, &*sealed.enc, &*sealed.ct);
                 let request = Message::Request {

@@ -19,21 +19,22 @@ struct TargetKey {
     needs_single: bool,
 }
 
-impl TargetKey {
-    fn seal(
-        &mut self,
-        (suite, needs_single): (Suite, bool),
-        context: &CallContext<'_>,
-        body: &[u8],
-        entropy: &mut Entropy,
-    ) -> Option<SealedRequest> {
-        if needs_single || self.needs_single {
-            return call::seal_single((suite, &self.public), context, body, entropy);
-        }
-        if self.shared.is_none() {
-            self.shared = SharedSealer::new((suite, &self.public), context, entropy);
-        }
-        self.shared.as_ref()?.seal(context, body, entropy)
+/// Seals a request in the shared form. A client that only pulls keys never names this code, so its
+/// firmware lacks it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sharing(SealShared);
+
+type SealShared =
+    fn(&mut TargetKey, Suite, &CallContext<'_>, &[u8], &mut Entropy) -> Option<SealedRequest>;
+
+impl Sharing {
+    pub(super) fn new() -> Self {
+        Self(|key, suite, context, body, entropy| {
+            if key.shared.is_none() {
+                key.shared = SharedSealer::new((suite, &key.public), context, entropy);
+            }
+            key.shared.as_ref()?.seal(context, body, entropy)
+        })
     }
 }
 
@@ -51,13 +52,16 @@ impl TargetKeys {
     /// Encrypts a request. Returns `None` if the key is absent or unusable, and then forgets it.
     pub(super) fn seal(
         &mut self,
-        (suite, needs_single): (Suite, bool),
+        (suite, sharing): (Suite, Option<Sharing>),
         context: &CallContext<'_>,
         body: &[u8],
         entropy: &mut Entropy,
     ) -> Option<SealedRequest> {
         let key = self.keys.get_mut(&(context.target, suite))?;
-        let sealed = key.seal((suite, needs_single), context, body, entropy);
+        let sealed = match sharing.filter(|_| !key.needs_single) {
+            Some(Sharing(seal)) => seal(key, suite, context, body, entropy),
+            None => call::seal_single((suite, &key.public), context, body, entropy),
+        };
         if sealed.is_none() {
             self.keys.remove(&(context.target, suite));
         }
