@@ -282,6 +282,10 @@ impl<'a> Harness<'a> {
     }
 
     /// Unsubscribes as the application.
+    ///
+    /// Until its reader takes `Ended`, a subscription keeps its slot and its part of the shared
+    /// limits. Slots order the timers of one instant, and so decide who meets such a limit first.
+    /// Even a lazy driver therefore reads this one stream to its end.
     pub fn unsubscribe(&mut self, index: usize) {
         let now = self.now();
         let id = self.readers.get(index).copied();
@@ -289,6 +293,9 @@ impl<'a> Harness<'a> {
             let _known = client.unsubscribe(now, id);
             self.left.insert((0, index as u64));
             self.books.leaves(index);
+            if self.style.lazy {
+                self.items(index);
+            }
         }
     }
 
@@ -563,7 +570,9 @@ impl<'a> Harness<'a> {
                 moved = true;
                 self.act(action);
             }
-            moved |= self.items();
+            for index in 0..self.readers.len() {
+                moved |= self.items(index);
+            }
             let now = self.now();
             if let (Some(backbone), Some(station)) = (&mut self.backbone, self.under.station()) {
                 moved |= backbone.drive(station, now);
@@ -768,16 +777,14 @@ impl<'a> Harness<'a> {
         }
     }
 
-    fn items(&mut self) -> bool {
-        let mut moved = false;
-        for index in 0..self.readers.len() {
-            let id = self.readers[index];
-            while self.books.readers[index].appetite != Some(0)
-                && let Some(item) = self.under.client().and_then(|client| client.poll_item(id))
-            {
-                moved = true;
-                self.item(index, &item);
-            }
+    /// Lets a reader take what it has appetite for. Returns whether there was an item.
+    fn items(&mut self, index: usize) -> bool {
+        let (id, mut moved) = (self.readers[index], false);
+        while self.books.readers[index].appetite != Some(0)
+            && let Some(item) = self.under.client().and_then(|client| client.poll_item(id))
+        {
+            moved = true;
+            self.item(index, &item);
         }
         moved
     }
