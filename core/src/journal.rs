@@ -22,7 +22,7 @@ mod views;
 #[cfg(feature = "testbed")]
 pub use self::entries::{Entry, Journal, Run};
 #[cfg(feature = "testbed")]
-pub use self::items::{Fact, Seen};
+pub use self::items::{Beginning, Fact, Seen};
 #[cfg(feature = "testbed")]
 pub use self::outbox::OutboxEvent;
 #[cfg(feature = "testbed")]

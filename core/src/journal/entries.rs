@@ -5,9 +5,10 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 use core::fmt::Display;
 
-use super::items::{Fact, Seen};
+use super::items::{Beginning, Fact, Seen};
 use super::outbox::OutboxEvent;
 use super::{CallEntry, ServiceEntry, SubmissionEntry, Submitted, ViewState};
+use crate::inbound::queue::HeapQueue;
 use crate::latest::{Change, View, ViewId};
 use crate::{
     Accepted, ClientLimits, Delivery, Item, NodeId, Notice, Now, Subscribe, SubscriptionId, Ticket,
@@ -47,6 +48,8 @@ impl Journal {
 pub enum Entry {
     /// A station has accepted a subscription.
     Accepted(SubscriptionId),
+    /// An item that begins a sequence has taken this place in a reader's queue.
+    Begun(SubscriptionId, u64, Beginning),
     /// Something has happened to a call.
     Call(CallEntry),
     /// The application has committed the items that were returned so far.
@@ -57,6 +60,8 @@ pub enum Entry {
     Dropped,
     /// A subscription has ended. Its queue may still have items.
     Ended(SubscriptionId),
+    /// The next item is a `lagged`, which replaces what was left in the queue before this place.
+    Evicted(SubscriptionId, u64),
     /// An event at the node's outbox in flash.
     Outbox(OutboxEvent),
     /// The client's next publication has a payload of this many bytes.
@@ -119,6 +124,15 @@ impl Entry {
     pub(crate) fn loading(view: &View, earlier_feed: Option<SubscriptionId>) -> Option<Self> {
         let is_new = earlier_feed != Some(view.feed()?);
         is_new.then(|| Self::ViewLoading(view.id, view.peek().1.cloned().collect()))
+    }
+
+    pub(crate) fn begun(id: SubscriptionId, queue: &HeapQueue<Item>, item: &Item) -> Option<Self> {
+        // This spares most facts the digest of their payload.
+        if matches!(item, Item::Fact(fact) if fact.seq() != 1) {
+            return None;
+        }
+        let beginning = Beginning::of(&Seen::of(item)?)?;
+        Some(Self::Begun(id, queue.places().end, beginning))
     }
 
     pub(crate) fn queued(id: SubscriptionId, fact: &Delivery) -> Option<Self> {

@@ -39,6 +39,33 @@ impl Seen {
     }
 }
 
+/// An item after which a sequence can repeat, if the subscriber has forgotten that sequence.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(
+    clippy::exhaustive_enums,
+    reason = "the checker must handle every case"
+)]
+pub enum Beginning {
+    /// The fact with number 1, or the notice `unopened` for it.
+    First(SequenceId),
+    /// The notice `resynced`.
+    Resynced(SequenceId),
+}
+
+impl Beginning {
+    /// Returns `None` for any other item.
+    pub fn of(item: &Seen) -> Option<Self> {
+        match item {
+            Seen::Fact { fact, .. } => (fact.seq == 1).then(|| Self::First(fact.of.clone())),
+            Seen::Notice(notice) => match &**notice {
+                Notice::Unopened { of, seq: 1, .. } => Some(Self::First(of.clone())),
+                Notice::Resynced { of } => Some(Self::Resynced(of.clone())),
+                _ => None,
+            },
+        }
+    }
+}
+
 /// What a publisher has signed. Equal values are copies of one fact.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fact {

@@ -19,6 +19,7 @@
 //! Each excuse quotes the manual, and covers one fact or one window. Do not add an excuse unless
 //! the manual has it.
 
+mod beginnings;
 mod calls;
 mod counts;
 mod facts;
@@ -52,8 +53,8 @@ use self::submissions::Submissions;
 use self::views::Views;
 pub use self::world::{Fault, FaultId, World};
 pub use crate::journal::{
-    CallEntry, Entry, Fact, Journal, Label, OutboxEvent, Run, Seen, ServiceEntry, SubmissionEntry,
-    Submitted, ViewState,
+    Beginning, CallEntry, Entry, Fact, Journal, Label, OutboxEvent, Run, Seen, ServiceEntry,
+    SubmissionEntry, Submitted, ViewState,
 };
 use crate::wire::DEFAULT_MAX_FRAME;
 use crate::{Client, ClientLimits, NodeId, Now, RealmId, SubscriptionId, WallMs};
@@ -251,6 +252,10 @@ impl Checker {
             Entry::Queued(id, fact) => {
                 readers.update(run, id, |it| it.queued.push((at, facts.add(fact))));
             }
+            Entry::Begun(id, place, beginning) => {
+                readers.update(run, id, |it| it.beginnings.add(place, beginning));
+            }
+            Entry::Evicted(id, end) => readers.update(run, id, |it| it.beginnings.evict(end)),
             Entry::Started(limits, max_frame) => {
                 let record = &mut self.runs[run.0];
                 (record.limits, record.max_frame) = (Some(*limits), max_frame);
@@ -265,7 +270,10 @@ impl Checker {
                 if let Seen::Fact { fact, .. } = &item {
                     self.outboxes.handle_arrival(fact);
                 }
-                readers.update(run, id, |it| it.add_returned(at, facts.intern(item)));
+                readers.update(run, id, |it| {
+                    it.beginnings.remove(&item);
+                    it.add_returned(at, facts.intern(item));
+                });
             }
             Entry::Outbox(event) => {
                 let node = self.runs[run.0].node;

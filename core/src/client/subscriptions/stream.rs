@@ -175,6 +175,7 @@ impl Stream {
                 None
             }
         };
+        record!(cx.host, Entry::begun(self.id, &self.queue, &item));
         let is_batched = matches!(&item, Item::Fact(delivery) if delivery.is_batched);
         let is_extended = self.is_extended();
         self.queue.set_paced(self.paced != Paced::No || is_extended);
@@ -242,6 +243,7 @@ impl Stream {
                 return Some(item);
             }
             Queued::Lagged(lagged) => {
+                record!(cx.host, Entry::Evicted(self.id, position));
                 // The window is empty if none of the lost items had a time.
                 let (from, to) = match lagged.from <= lagged.to {
                     true => (lagged.from, lagged.to),

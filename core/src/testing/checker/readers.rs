@@ -4,6 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::beginnings::Beginnings;
 use super::counts::{Counts, Drops};
 use super::facts::{FactId, Item};
 use super::samples::Samples;
@@ -40,6 +41,7 @@ pub(super) struct Reader {
     /// between the two.
     pub(super) returned: Vec<(Moment, Item)>,
     pub(super) consumed: Vec<(Moment, Item)>,
+    pub(super) beginnings: Beginnings,
     pub(super) drops: Drops,
     pub(super) samples: Samples,
     committed: usize,
@@ -194,6 +196,7 @@ impl Readers {
                 queued: Vec::new(),
                 returned: Vec::new(),
                 consumed: Vec::new(),
+                beginnings: Beginnings::default(),
                 drops: Drops::default(),
                 samples: Samples::default(),
                 committed: 0,

@@ -12,7 +12,7 @@ use super::facts::{FactId, Item, Known, Number, number};
 use super::readers::{Reader, named_numbers};
 use super::{Checker, Moment, SKEW_MS, Violation, World};
 use crate::collections::btree::{BTreeMap, BTreeSet};
-use crate::journal::Fact;
+use crate::journal::{Beginning, Fact};
 use crate::{Mode, NodeId, Notice, SequenceId, Subscribe, WallMs};
 
 /// A notice has a lower epoch only if the subscriber has guessed it.
@@ -71,6 +71,8 @@ struct Walk<'a> {
     used: u64,
     /// Which facts those may be.
     counts: Counts<'a>,
+    /// What the further `lagged` notices of the present item's reader have replaced.
+    replaced: core::slice::Iter<'a, Vec<Beginning>>,
     /// How many of the run's unnamed drops have explained a late fact.
     used_drops: usize,
     /// Whether the node's readers may have met more sequences than it remembers.
@@ -100,6 +102,7 @@ impl<'a> Walk<'a> {
             unnamed: counts.fold(pending, u64::saturating_add),
             used: 0,
             counts: checker.readers.counts(reader),
+            replaced: Default::default(),
             used_drops: 0,
             may_forget: may_forget(checker, reader),
             is_inherited: true,
@@ -112,6 +115,7 @@ impl<'a> Walk<'a> {
             self.inherit(ancestor, covered);
         }
         self.is_inherited = false;
+        self.replaced = self.reader.beginnings.replaced();
         for (at, item) in &self.reader.consumed {
             self.step(*at, item);
         }
@@ -122,7 +126,8 @@ impl<'a> Walk<'a> {
     }
 
     /// Learns the first `covered` items that the node has returned to an earlier reader.
-    fn inherit(&mut self, ancestor: &Reader, covered: usize) {
+    fn inherit(&mut self, ancestor: &'a Reader, covered: usize) {
+        self.replaced = ancestor.beginnings.replaced();
         for (at, item) in &ancestor.returned[..covered] {
             if let Item::Notice(notice) = item {
                 self.unnamed = self.unnamed.saturating_add(unnamed_count(notice));
@@ -196,9 +201,14 @@ impl<'a> Walk<'a> {
         if unnamed_count(notice) > 0 || matches!(notice, Notice::Unopened { .. }) {
             self.latest.clear();
         }
-        // The notice may replace a `resynced`, or the number 1 of a repeat.
-        if self.may_forget && matches!(notice, Notice::Lagged { .. }) {
-            (self.sequences.values_mut()).for_each(|progress| progress.continued = None);
+        if let Notice::Lagged { .. } = notice {
+            for beginning in self.replaced.next().into_iter().flatten() {
+                match beginning {
+                    Beginning::First(of) => self.allow_for_silent_repeat(of),
+                    Beginning::Resynced(of) if self.may_forget => self.forget(of),
+                    Beginning::Resynced(_) => {}
+                }
+            }
         }
         if let Notice::Unopened { of, seq: 1, .. } = notice {
             self.allow_for_silent_repeat(of);

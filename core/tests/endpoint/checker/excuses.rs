@@ -4,7 +4,9 @@
 
 use tidings::code::{DropReason, GapReason, UnopenedReason};
 use tidings::crypto::SecretKey;
-use tidings::internal::checker::{Checker, Entry, Fact, Fault, Journal, Run, Seen, World};
+use tidings::internal::checker::{
+    Beginning, Checker, Entry, Fact, Fault, Journal, Run, Seen, World,
+};
 use tidings::testbed::{Host, Testbed};
 use tidings::wire::{DEFAULT_MAX_FRAME, Position, Positions, StationPosition};
 use tidings::{
@@ -395,6 +397,29 @@ fn a_resync_excuses_one_repeat_of_each_earlier_fact() {
     assert_eq!(record.rules(), PASSES);
     record.get_late(&third);
     assert_eq!(record.rules(), [2]);
+}
+
+#[test]
+fn a_lag_excuses_a_repeat_only_if_it_replaces_the_beginning_of_that_sequence() {
+    type Kind = fn(SequenceId) -> Beginning;
+    for kind in [Beginning::First as Kind, Beginning::Resynced] {
+        let is_excused = |begun: usize, place, resting_lanes| {
+            let mut record = Record::new(1, true, lagging().queue_capacity(1));
+            record.limit(|it| it.resting_lanes = resting_lanes);
+            let ([first, second], [other]) = (record.publish(PUMP), record.publish(VALVE));
+            record.get(&[&first, &second]);
+            let of = [&first, &other][begun].of.clone();
+            record.write(Entry::Begun(record.reader, place, kind(of)));
+            record.write(Entry::Evicted(record.reader, 4));
+            record.notify(lagged(&other));
+            record.get(&[&second]);
+            !record.rules().contains(&2)
+        };
+        assert!(is_excused(0, 3, 1));
+        assert!(!is_excused(1, 3, 1), "another sequence has begun");
+        assert!(!is_excused(0, 4, 1), "the beginning is still queued");
+        assert!(!is_excused(0, 3, 100), "the node has room for both");
+    }
 }
 
 #[test]
