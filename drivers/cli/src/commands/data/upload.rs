@@ -104,14 +104,14 @@ async fn upload(
     let _lock = is_writable.then(|| lock(folder)).transpose()?;
     check_complete(folder.path(), flags.incomplete)?;
     let mut data = find_data(folder.path(), settings)?;
+    let later = (flags.followed_by.as_deref()).map(|dir| find_later(dir, &data, settings));
+    let later = later.transpose()?;
     // A store must be writable to be opened, so those of a read-only backup are copied first.
     let scratch = (!is_writable).then(tempfile::tempdir).transpose()?;
     if let Some(copy) = scratch.as_ref().map(|scratch| scratch.path().join("data")) {
         data::backup(&data, &copy, show_progress("copying"))?;
         data = copy;
     }
-    let later = (flags.followed_by.as_deref()).map(|dir| find_later(dir, &data, settings));
-    let later = later.transpose()?;
     let (stores, mut records) = open_stores(&data, settings)?;
     add_revocations(folder, &mut records);
     check_kept_values(&stores, settings, flags.drop_kept_values)?;
@@ -323,6 +323,12 @@ struct Later {
 fn find_later(dir: &Path, first: &Path, settings: &StationPart) -> Fallible<Later> {
     let found = check_complete(dir, false).and_then(|()| find_data(dir, settings));
     let data = found.map_err(|why| format!("--followed-by {}: {why}", dir.display()))?;
+    if data.canonicalize()? == first.canonicalize()? {
+        let dir = dir.display();
+        return Err(
+            format!("--followed-by {dir} is the folder to upload. name a later backup").into(),
+        );
+    }
     let realms = realms_in(&data);
     let lacking = realms.difference(&realms_in(first)).next().copied();
     let Some(realm) = lacking else {

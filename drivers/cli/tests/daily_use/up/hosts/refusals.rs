@@ -195,3 +195,11 @@ fn a_realm_that_only_the_second_backup_has_is_refused() {
     let read = site.start("sub other/a AT --from open --since start --until-now");
     assert_eq!(read.exits(0).out(), "new\n");
 }
+
+#[test]
+fn a_folder_cannot_follow_itself() {
+    let site = stopped_station("old\n", &[]);
+    site.start("data upload data --followed-by ./data --backbone nats://127.0.0.1:1")
+        .exits(2)
+        .logged("name a later backup");
+}
