@@ -823,7 +823,7 @@ impl<'a> Harness<'a> {
             let id = self.readers[index];
             let client = self.under.client();
             let status = client.and_then(|client| client.subscription(id));
-            self.books.balance_reader(index, status, clear);
+            self.books.balance_reader(index, status, clear, self.now());
         }
         self.books.balance_routes();
         self.credits.balance();

@@ -360,6 +360,11 @@ impl Books {
         }
     }
 
+    /// The time and the greatest wall time in ms, if the model knows which keys the client holds.
+    fn exact(&self, now: Now) -> Option<(Now, u64)> {
+        (self.at_once && self.roomy).then_some((now, self.latest.as_millis()))
+    }
+
     fn has_room_for_holes(&self) -> bool {
         self.roomy && !(self.lanes).may_exceed(self.readers.len(), self.dedup_entries)
     }
@@ -486,7 +491,7 @@ impl Books {
     }
 
     pub fn item(&mut self, index: usize, item: &Item, now: Now) {
-        let has_room_for_holes = self.has_room_for_holes();
+        let (has_room_for_holes, exact) = (self.has_room_for_holes(), self.exact(now));
         let reader = &mut self.readers[index];
         assert!(!reader.ended, "nothing comes after the end");
         reader.appetite = reader.appetite.map(|count| count - 1);
@@ -524,8 +529,6 @@ impl Books {
                     let name = (of.publisher, of.topic.clone(), *seq, *seal_key_id);
                     let named = |sent: &&Sent| sent.name() == name;
                     let sent: Vec<&Sent> = self.genuine.values().filter(named).collect();
-                    let exact =
-                        (self.at_once && self.roomy).then_some((now, self.latest.as_millis()));
                     self.trust.unopened(reader, &sent, *reason, exact);
                     let number = (of.publisher, of.topic.clone(), of.epoch, *seq, *seq);
                     reader.sealed.push(number);
@@ -562,7 +565,13 @@ impl Books {
 
     /// `status` is `None` if the reader has ended. `clear` counts publications refused for being
     /// unsealed.
-    pub fn balance_reader(&self, index: usize, status: Option<SubscriptionStatus>, clear: u64) {
+    pub fn balance_reader(
+        &self,
+        index: usize,
+        status: Option<SubscriptionStatus>,
+        clear: u64,
+        now: Now,
+    ) {
         let reader = &self.readers[index];
         let Some(status) = status.filter(|_| !reader.ended) else {
             return;
@@ -579,11 +588,12 @@ impl Books {
         // One `Unopened` can fit several publications: an unsealed one has the name of one sealed
         // in period 0, and one without an epoch fits any. Those with the fewest excuses go first.
         let expected = reader.expected.iter();
-        let mut expected = Vec::from_iter(expected.map(|(sent, at)| (excuses(sent, *at), sent)));
-        expected.sort_by_key(|(why, sent)| (*why, sent.epoch.is_none()));
-        for (why, sent) in expected {
-            let mut seen = reader.seen.iter().map(|hash| &self.genuine[hash]);
-            let is_delivered = seen.any(|seen| seen.hash == sent.hash || seen.is_twin_of(sent));
+        let expected = expected.map(|(sent, at)| (excuses(sent, *at), sent, *at));
+        let mut expected = Vec::from_iter(expected);
+        expected.sort_by_key(|(why, sent, _)| (*why, sent.epoch.is_none()));
+        for (why, sent, at) in expected {
+            let seen = || reader.seen.iter().map(|hash| &self.genuine[hash]);
+            let is_delivered = seen().any(|seen| seen.hash == sent.hash || seen.is_twin_of(sent));
             if is_delivered || reader.was_skipped(sent) && !reader.overdue.contains(&sent.hash) {
                 continue;
             }
@@ -605,10 +615,16 @@ impl Books {
             if is_crowded && (sent.epoch.is_none() || reader.was_resynced(sent)) {
                 continue;
             }
-            // If the first payload of a number stays sealed, a possible twin is a copy of it.
-            let mut firsts = self.genuine.values().filter(|it| it.may_be_twin_of(sent));
-            if reader.was_unopened(sent)
-                && firsts.any(|first| reader.unopened.contains_key(&first.name()))
+            // WIRE.md section 6.7: a possible twin is a copy if either payload stays sealed. The
+            // reader has got the first one, or `Unopened` for it, or a notice must count it.
+            let is_alike = |other: &&Sent| other.may_be_twin_of(sent);
+            let stays_sealed = (self.trust).may_stay_sealed(reader, (sent, at), self.exact(now));
+            let mut firsts = self.genuine.values().filter(is_alike);
+            let mut counted = silent.iter().flatten().copied().filter(is_alike);
+            if stays_sealed && seen().any(|first| is_alike(&first))
+                || reader.was_unopened(sent)
+                    && firsts.any(|first| reader.unopened.contains_key(&first.name()))
+                || counted.any(|other| other.seal.is_some() || sent.seal.is_some())
             {
                 continue;
             }

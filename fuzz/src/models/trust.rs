@@ -38,6 +38,16 @@ struct Group {
     denied: BTreeSet<UnopenedReason>,
 }
 
+impl Group {
+    /// When the client got the right key of a period, if it must still have that key at `now`.
+    /// `latest` is the greatest wall time so far, in ms.
+    fn held_key(&self, period: u64, (now, latest): (Now, u64)) -> Option<&Given> {
+        let until = keys::opens_until(period);
+        let is_right = latest <= until && !self.wrong.contains(&period);
+        (self.given.get(&period)).filter(|given| is_right && !given.is_over(clocks(now), until))
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Trust {
     /// Keyed by source and publisher. An empty source means the realm's members.
@@ -236,16 +246,30 @@ impl Trust {
                 );
             }
             (_, Some(group)) => {
-                let Some((now, latest)) = held else { return };
-                let group = &self.groups[group];
-                for seal in seals.filter(|seal| !group.wrong.contains(&seal.period)) {
-                    let until = keys::opens_until(seal.period);
-                    let over = |given: &Given| given.is_over(clocks(now), until) || latest > until;
-                    let given = group.given.get(&seal.period);
-                    assert!(given.is_none_or(over), "{reason}, and its key is held");
+                let Some(held) = held else { return };
+                for seal in seals {
+                    let given = self.groups[group].held_key(seal.period, held);
+                    assert!(given.is_none(), "{reason}, and its key is held");
                 }
             }
         }
+    }
+
+    /// Whether `sent` is sealed, and the reader may have lacked a key that opens it, at some time
+    /// since its arrival at `at` µs. `held` is as for [`unopened`](Self::unopened).
+    pub fn may_stay_sealed(
+        &self,
+        reader: &Reader,
+        (sent, at): (&Sent, u64),
+        held: Option<(Now, u64)>,
+    ) -> bool {
+        sent.seal.is_some_and(|seal| {
+            let group = &self.groups[seal.group];
+            let is_served = reader.group == Some(seal.group) && !group.was_left;
+            let given = held.and_then(|held| group.held_key(seal.period, held));
+            let has_key = given.is_some_and(|given| given.mono_ms <= at / 1000);
+            !(is_served && group.denied.is_empty() && has_key && seal.opens())
+        })
     }
 
     /// Whether `sent` is unsealed, and `reason` can have kept the client from its group's policy.
