@@ -307,6 +307,11 @@ impl Delivery {
         seal.is_none_or(|seal| matches!(seal.state, SealState::Opened(_)))
     }
 
+    /// Whether the publication is unsealed, and has waited for a policy that forbids that.
+    pub(crate) fn is_refused(&self) -> bool {
+        self.policy_check == Some(PolicyCheck::Refused)
+    }
+
     pub(crate) fn set_unopened(&mut self, reason: UnopenedReason) {
         match &mut self.seal {
             Some(seal) => seal.state = SealState::Unopened(reason),

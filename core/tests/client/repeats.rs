@@ -28,8 +28,8 @@ fn latest_only_ignores_the_backlog_of_an_earlier_run() {
     assert_eq!(node.words(), ["restarted", "4"], "a later date counts");
 }
 
-#[test]
-fn a_second_replay_repeats_nothing_after_many_expired_facts() {
+/// A reader of history, which has yet to be accepted by its two stations.
+fn reader_of_history() -> Node {
     let mut client = client(base_config(signer(1)).station(None).station(None));
     let links = [0, 1].map(|n| {
         let (key, station) = (signer(100 + u64::from(n)), StationRef(n));
@@ -40,6 +40,34 @@ fn a_second_replay_repeats_nothing_after_many_expired_facts() {
     let mut node = Node::new(0, open());
     node.stream = (client.subscribe(at(0), open().history(Start::Oldest))).unwrap();
     (node.client, node.links) = (client, links.into());
+    node
+}
+
+#[test]
+fn an_expired_fact_is_compared_with_its_repeat() {
+    for (value, expected) in [(10, "1"), (99, "1 conflict 2..2 1")] {
+        let mut node = reader_of_history();
+        node.links[0].read(&mut node.client, at(0));
+        node.links[0].accept(&mut node.client, at(0), 1);
+        let long_ago = at(0).wall.saturating_sub(20 * MINUTE);
+        let fact = |seq, value, published_at, ttl_ms| Fact {
+            epoch: Some(long_ago.as_millis() * 1000),
+            published_at,
+            ttl_ms,
+            value,
+            ..Fact::numbered(seq)
+        };
+        node.fact(at(0), 0, fact(1, 0, long_ago, None));
+        node.fact(at(0), 0, fact(2, 10, long_ago, Some(1000)));
+        node.fact(at(0), 0, fact(2, value, at(0).wall, None));
+        node.time(at(2000));
+        assert_eq!(node.words().join(" "), expected);
+    }
+}
+
+#[test]
+fn a_second_replay_repeats_nothing_after_many_expired_facts() {
+    let mut node = reader_of_history();
     let long_ago = at(0).wall.saturating_sub(20 * MINUTE);
     let has_ttl = |seq: u64| seq.is_multiple_of(250) && seq <= 5000;
     let mut facts = Vec::new();

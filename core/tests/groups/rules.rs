@@ -6,7 +6,7 @@ use tidings::keyring::{KeyPeriod, KeySelector};
 use tidings::{Action, Answer, ClientLimits, Group, KeyPeriods, Misuse, Question, Sources, WallMs};
 use tidings_sim::START;
 
-use super::member::{Member, R, key_id, keys, refusal, sealed, told};
+use super::member::{Member, PAST, R, key_id, keys, refusal, sealed, told};
 use crate::common::{Fact, at, base_config, counter, items, lagging, open, realm, signer};
 
 #[test]
@@ -59,6 +59,42 @@ fn an_unsealed_fact_waits_for_the_first_policy() {
         let status = member.node.client.status();
         assert_eq!(counter(&status.counters, "clear_refused"), refused);
     }
+}
+
+#[test]
+fn a_sealed_fact_is_no_copy_of_an_unsealed_one_that_is_refused_later() {
+    for (policy, expected) in [
+        (SealPolicy::Required, "conflict 1..1 1"),
+        (SealPolicy::Preferred, "1"),
+    ] {
+        let mut member = Member::joining(|group| open().group(group));
+        member.node.fact(at(1), 0, Fact::numbered(1));
+        member.fact(at(2), Fact::numbered(1), 0);
+        let answer = member.answer(at(3), KeySelector::Current, keys(policy, &[0]));
+        assert_eq!(answer, Ok(()));
+        member.node.time(at(15_000));
+        assert_eq!(member.words(), [expected]);
+    }
+}
+
+#[test]
+fn a_repeat_of_a_refused_fact_is_a_conflict_even_if_it_stays_sealed() {
+    let mut member = Member::joining(|group| open().group(group));
+    let brief = Fact {
+        ttl_ms: Some(1000),
+        ..Fact::numbered(1)
+    };
+    member.node.fact(at(1), 0, brief);
+    let required = keys(SealPolicy::Required, &[0]);
+    assert_eq!(member.answer(at(2), KeySelector::Current, required), Ok(()));
+    let later = Fact {
+        published_at: at(2000).wall,
+        ..Fact::numbered(1)
+    };
+    member.fact(at(2000), later, PAST);
+    member.node.time(at(20_000));
+    member.node.time(at(25_000));
+    assert_eq!(member.words(), ["conflict 1..1 1"]);
 }
 
 #[test]

@@ -579,7 +579,6 @@ impl Books {
         let (superseded, refused) = (status.superseded, status.source_refused);
         let mut unopened = reader.unopened.clone();
         let mut silent: [Vec<&Sent>; 3] = Default::default();
-        let mut unopened_in_clear = Vec::<&Sent>::new();
         let excuses = |sent, at| match self.trust.misses(reader, sent, at) {
             [false, false] => 0,
             [true, false] => 1,
@@ -602,11 +601,14 @@ impl Books {
                 && let Some(at) = told.iter().position(fits)
             {
                 told.remove(at);
-                unopened_in_clear.extend(sent.seal.is_none().then_some(sent));
                 continue;
             }
-            // Unsealed twins are one fact, also if the group's policy remains unknown.
-            if sent.seal.is_none() && unopened_in_clear.iter().any(|it| it.is_twin_of(sent)) {
+            // Twins are one fact, also if the first is unsealed and its policy remains unknown.
+            let is_told = |first: &Sent| {
+                reader.was_unopened(sent) && reader.unopened.contains_key(&first.name())
+            };
+            let others = || self.genuine.values().filter(|it| it.hash != sent.hash);
+            if others().any(|it| it.seal.is_none() && it.is_twin_of(sent) && is_told(it)) {
                 continue;
             }
             // Once a publisher has filled its share of the table, only a lane recognises a copy. It
@@ -619,11 +621,9 @@ impl Books {
             // reader has got the first one, or `Unopened` for it, or a notice must count it.
             let is_alike = |other: &&Sent| other.may_be_twin_of(sent);
             let stays_sealed = (self.trust).may_stay_sealed(reader, (sent, at), self.exact(now));
-            let mut firsts = self.genuine.values().filter(is_alike);
             let mut counted = silent.iter().flatten().copied().filter(is_alike);
             if stays_sealed && seen().any(|first| is_alike(&first))
-                || reader.was_unopened(sent)
-                    && firsts.any(|first| reader.unopened.contains_key(&first.name()))
+                || others().filter(is_alike).any(is_told)
                 || counted.any(|other| other.seal.is_some() || sent.seal.is_some())
             {
                 continue;

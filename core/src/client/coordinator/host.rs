@@ -9,7 +9,7 @@ use core::ops::Range;
 
 use super::Client;
 use crate::api::action::{Action, Ready};
-use crate::api::delivery::{Delivery, PolicyCheck};
+use crate::api::delivery::Delivery;
 use crate::base::time::{Now, WallMs};
 use crate::client::admission::Admission;
 use crate::client::groups::{Groups, LocalCause, Readiness};
@@ -101,7 +101,7 @@ impl Host for ClientHost<'_> {
             true => self.groups.open(now, group, lane, fact, self.actions),
             false => self.groups.await_policy(lane, fact),
         };
-        if fact.policy_check == Some(PolicyCheck::Refused) {
+        if fact.is_refused() {
             self.groups.unsealed.record(fact);
             self.actions.extend(self.reports.record_unsealed(now, 1));
         }

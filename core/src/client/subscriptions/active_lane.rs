@@ -21,7 +21,7 @@ use alloc::vec::Vec;
 use super::repeats::Repeats;
 use super::topics::Topics;
 use super::types::{Fact, LaneKey, Load};
-use crate::api::delivery::{Delivery, PolicyCheck};
+use crate::api::delivery::Delivery;
 use crate::api::notice::{Item, Notice, SequenceId};
 use crate::base::time::{Duration, Instant, Now};
 use crate::inbound::lane::{
@@ -258,13 +258,13 @@ impl ActiveLane {
     ) -> Option<Item> {
         let mut next = self.poll_machine()?;
         if let LaneItem::Fact { item, .. } = &next {
-            if item.policy_check == Some(PolicyCheck::Refused) {
-                return None;
+            if item.repeat.is_none() && item.needs_group() {
+                repeats.complete(topics.hash(key.topic), item);
             }
-            if item.repeat.is_some() {
+            if item.is_refused() {
+                return None;
+            } else if item.repeat.is_some() {
                 next = self.decide_repeat(now, topics.hash(key.topic), next, repeats)?;
-            } else if item.sealed() {
-                repeats.handle_opened(topics.hash(key.topic), item);
             }
         }
         Some(stream_item(key, topics, next))
