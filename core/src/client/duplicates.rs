@@ -85,6 +85,10 @@ pub(super) struct Duplicates {
     dedup: HeapDedup,
     /// Each sequence has an upper bound on the `published_at` of its evicted entries.
     sequences: Interner<SequenceKey, WallMs>,
+    /// The greatest of those bounds so far.
+    evicted: WallMs,
+    /// What `evicted` was when `sequences` was last full, and so may have lost a sequence's bound.
+    lost: WallMs,
     /// The latest entries of a fleet and of publishers that batch, each with the end of its
     /// [`BURST_TIME`].
     burst: VecDeque<(Instant, EntryRef)>,
@@ -116,6 +120,8 @@ impl Duplicates {
         Self {
             dedup: HeapDedup::with_capacity(limits.dedup_entries, shares, rng),
             sequences: Interner::new(limits.tagged_sequences(), rng),
+            evicted: WallMs::new(0),
+            lost: WallMs::new(0),
             burst: VecDeque::new(),
             batched: 0,
             batcher: None,
@@ -220,6 +226,9 @@ impl Duplicates {
     ) -> bool {
         let (offer, signature) = (fact.offer, fingerprint.signature);
         let has_record = !offer.anycast && !fact.delivery.is_tally();
+        if self.sequences.len() == self.sequences.capacity() {
+            self.lost = self.evicted;
+        }
         let tag = match has_record {
             true => self.sequences.tag(now, SequenceKey::of(fact), offer.until),
             false => interner::NONE,
@@ -235,12 +244,13 @@ impl Duplicates {
             seq: mark(fact),
         };
         let is_fleet = self.is_full_of_fleet();
-        let sequences = &mut self.sequences;
+        let (sequences, greatest) = (&mut self.sequences, &mut self.evicted);
         let mut evict = |tag, mark, until: WallMs| {
             let (seq, lifetime) = (mark % NUMBER_LIMIT, mark / NUMBER_LIMIT * LIFETIME_UNIT_MS);
             let evicted = sequences.try_evict(tag, seq, |_, _| true);
             if evicted && let Some(newest) = sequences.value_mut(tag) {
                 *newest = until.saturating_sub(lifetime).max(*newest);
+                *greatest = (*newest).max(*greatest);
             }
             evicted
         };
@@ -295,8 +305,9 @@ impl Duplicates {
     }
 
     fn may_be_evicted(&self, tag: u32, fact: &Fact) -> bool {
-        self.sequences.may_be_copy(tag, fact.offer.seq)
-            && self.sequences.value(tag) >= Some(&fact.delivery.published_at())
+        let (sequences, date) = (&self.sequences, fact.delivery.published_at());
+        sequences.may_be_copy(tag, fact.offer.seq) && sequences.value(tag) >= Some(&date)
+            || date <= self.lost && fact.offer.epoch != 0
     }
 
     /// Forgets a publication that no reader received, so that a later copy gets another chance.
