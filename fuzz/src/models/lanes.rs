@@ -46,8 +46,13 @@ impl Lanes {
             return;
         }
         if reader.mode == Mode::Ordered && is_late && reader.floor.is_none() {
+            // "Late facts": the reader has passed the number if it refused an unsealed first copy.
+            let may_be_refused = |other: &Sent| {
+                sent.seal.is_some() && other.seal.is_none() && other.has_number_of(sent)
+            };
             let could_wait = |(other, at): &(Sent, Instant)| {
                 other.epoch == sent.epoch
+                    && !may_be_refused(other)
                     && (other.from..=other.until).contains(&now.wall)
                     && now.mono < at.saturating_add(ORDER_TIMEOUT)
             };

@@ -233,8 +233,8 @@ impl Readers {
     }
 
     /// Finds the last reader of the same node, realm and sources that had the position of
-    /// `request`. One with the same filter takes precedence, because idle readers can have equal
-    /// positions.
+    /// `request`. One with the same filter, and then the same mode, takes precedence, because
+    /// readers that have not passed any number can have equal positions.
     fn find_parent(
         &self,
         runs: &[RunRecord],
@@ -244,11 +244,13 @@ impl Readers {
         let position = request.resume.as_deref();
         let wanted = digest(position.filter(|it| **it != Positions::default())?);
         let candidates = self.all.iter().enumerate().filter_map(|(index, it)| {
-            let (realm, filter, sources) = it.request.as_ref()?.parts();
+            let earlier = it.request.as_ref()?;
+            let (realm, filter, sources) = earlier.parts();
             let is_alike = runs[it.run.0].node == runs[run.0].node
                 && (realm, sources) == (request.realm, &request.sources);
             let covered = it.positions.get(&wanted)?;
-            is_alike.then_some((filter == request.filter, index, *covered))
+            let likeness = (filter == request.filter, earlier.mode == request.mode);
+            is_alike.then_some((likeness, index, *covered))
         });
         candidates.max().map(|(_, index, covered)| (index, covered))
     }
