@@ -70,6 +70,7 @@ corpus() {
 
 fuzz() {
     fuzz/run smoke 60
+    fuzz/run dense
 }
 
 mutants() {
