@@ -278,7 +278,7 @@ impl<'a> Walk<'a> {
             // Without an epoch, only the table of recent publications shows a copy. It is full for
             // a publisher that has taken more than half of it.
             let share = self.checker.limits(self.reader.run).dedup_entries / 2;
-            let is_evicted = fact.of.epoch == 0 && self.checker.facts.count() > share;
+            let is_evicted = fact.of.epoch == 0 && self.count_table_entries() > share;
             if !self.progress(&fact.of).may_repeat(fact) {
                 if !is_set_back && !is_evicted {
                     self.report(2, at, fact, " a second time");
@@ -298,6 +298,15 @@ impl<'a> Walk<'a> {
         if self.request.mode == Mode::LatestOnly && !fact.is_anycast && !self.is_inherited {
             self.check_latest(at, fact);
         }
+    }
+
+    /// The most entries that the table of recent publications can have had. Each exclusive reader
+    /// has its own, and all other readers share theirs.
+    fn count_table_entries(&self) -> usize {
+        let readers = (self.checker.readers.iter()).filter(|it| it.run == self.reader.run);
+        let requests = Vec::from_iter(readers.filter_map(|it| it.request.as_ref()));
+        let exclusive = requests.iter().filter(|it| it.is_exclusive()).count();
+        self.checker.facts.count() * requests.len().min(exclusive + 1)
     }
 
     /// Rule 3 for `latest_only`, which never goes back to an older fact.
