@@ -72,8 +72,8 @@ impl Salt {
     #[inline]
     pub(super) fn id(self, hash: &PublicationHash) -> PublicationHash {
         let mut id = *hash.as_bytes();
-        for (byte, salt) in id.iter_mut().zip(self.0.to_le_bytes()) {
-            *byte ^= salt;
+        if let Some(word) = id.first_chunk_mut() {
+            *word = (u64::from_le_bytes(*word) ^ self.0).to_le_bytes();
         }
         PublicationHash::new(id)
     }
