@@ -122,12 +122,9 @@ impl Stream {
 
     /// Whether a stream in its reserve would soon evict items, because notices need no credit.
     fn is_overfull(&self) -> bool {
-        let QueueBounds {
-            items,
-            reserve,
-            bytes,
-        } = self.queue.bounds();
-        self.queue.len() >= items.saturating_add(reserve / 2) || self.queue.bytes() >= bytes
+        let bounds = self.queue.bounds();
+        let items = bounds.items.saturating_add(bounds.reserve / 2);
+        self.queue.len() >= items || self.queue.bytes() >= bounds.bytes
     }
 
     pub(super) fn is_stalled(&self, now: Instant) -> bool {
