@@ -235,7 +235,8 @@ impl Duplicates {
         };
         fact.offer.copy_possible = self.may_be_evicted(tag, fact);
         self.note_expiry(now);
-        fact.may_have_expired = offer.until < self.expired_before;
+        fact.may_be_forgotten =
+            offer.until < self.expired_before || fact.delivery.published_at() <= self.lost;
         let entry = NewEntry {
             id: &fingerprint.salt.id(&fingerprint.hash),
             signature,
@@ -305,9 +306,8 @@ impl Duplicates {
     }
 
     fn may_be_evicted(&self, tag: u32, fact: &Fact) -> bool {
-        let (sequences, date) = (&self.sequences, fact.delivery.published_at());
-        sequences.may_be_copy(tag, fact.offer.seq) && sequences.value(tag) >= Some(&date)
-            || date <= self.lost && fact.offer.epoch != 0
+        self.sequences.may_be_copy(tag, fact.offer.seq)
+            && self.sequences.value(tag) >= Some(&fact.delivery.published_at())
     }
 
     /// Forgets a publication that no reader received, so that a later copy gets another chance.

@@ -104,7 +104,7 @@ impl ActiveLane {
         let mut repeat = None;
         if epoch != 0 && !fact.offer.anycast && self.machine.is_repeat(epoch, seq) {
             repeat =
-                (repeats.judge(fact)).or_else(|| fact.may_have_expired.then_some(Repeat::Copy));
+                (repeats.judge(fact)).or_else(|| fact.may_be_forgotten.then_some(Repeat::Copy));
         }
         let knowledge = Knowledge {
             published_at: Some(fact.delivery.published_at()),

@@ -201,8 +201,9 @@ pub(crate) struct Fact {
     pub(crate) deadline: WallMs,
     /// Whether the fact is the last value of its topic.
     pub(crate) is_last: bool,
-    /// Whether the duplicate table may have forgotten the fact before the wall clock was set back.
-    pub(crate) may_have_expired: bool,
+    /// Whether the duplicate table may have forgotten the fact without a trace: before the wall
+    /// clock was set back, or together with its sequence.
+    pub(crate) may_be_forgotten: bool,
     /// Whether it came on the only path from its publisher, so that no lower number will follow.
     pub(crate) is_in_order: bool,
 }
@@ -230,7 +231,7 @@ impl Fact {
             scope: None,
             deadline: delivery.expires_at(),
             is_last: false,
-            may_have_expired: false,
+            may_be_forgotten: false,
             is_in_order: false,
             delivery,
         }
