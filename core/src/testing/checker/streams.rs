@@ -362,11 +362,12 @@ impl<'a> Walk<'a> {
         is_left
     }
 
-    /// Whether the resumed position has joined the sequence after `fact`. It does so as soon as the
-    /// first fact is queued, even if the application never takes that one.
+    /// Whether a position that this run or an earlier one has resumed joins the sequence after
+    /// `fact`. It does so once the first fact is queued, even if the application never takes it.
     fn has_joined_after(&self, fact: &Fact) -> bool {
-        let mut lanes = self.request.resume.iter().flat_map(|it| it.lanes());
-        lanes.any(|lane| {
+        let lineage = self.checker.readers.lineage(self.reader).into_iter();
+        let positions = lineage.filter_map(|it| it.request.as_ref()?.resume.as_ref());
+        positions.flat_map(|it| it.lanes()).any(|lane| {
             (lane.publisher, &*lane.topic, lane.epoch)
                 == (fact.of.publisher, &*fact.of.topic, fact.of.epoch)
                 && matches!(lane.untold[..], [(1, last), ..] if fact.seq <= last)
