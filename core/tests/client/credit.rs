@@ -2,8 +2,8 @@
 
 use tidings::wire::{CreditLimits, Frame, Skipped, capability};
 use tidings::{
-    Answer, Client, ClientConfig, ClientLimits, Intake, OnFull, Sources, StationRef, Subscribe,
-    SubscriptionId, Verification,
+    Answer, Client, ClientConfig, ClientLimits, Intake, OnFull, Sources, Start, StationRef,
+    Subscribe, SubscriptionId, Verification,
 };
 
 use crate::common::{
@@ -27,9 +27,13 @@ struct Account {
 
 impl Paced {
     fn new(config: ClientConfig) -> Self {
+        Self::with_capabilities(config, capability::CREDIT)
+    }
+
+    fn with_capabilities(config: ClientConfig, capabilities: u64) -> Self {
         let mut client = common::client(config.station(None));
         let station = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |settings| {
-            settings.capabilities = capability::CREDIT;
+            settings.capabilities = capabilities;
         });
         Self {
             client,
@@ -49,7 +53,7 @@ impl Paced {
     fn read_credit(&mut self) -> usize {
         let (now, mut count) = (at(self.millis), 0);
         for body in self.station.read(&mut self.client, now) {
-            match Frame::decode_with(&body, capability::CREDIT).unwrap() {
+            match Frame::decode_with(&body, capability::CREDIT | capability::HISTORY).unwrap() {
                 Frame::SubscribePaced(request) => {
                     let (granted, used) = (request.limits, CreditLimits { items: 0, bytes: 0 });
                     self.accounts.push(Account { granted, used });
@@ -156,15 +160,26 @@ fn idle_readers_share_three_quarters_of_the_held_bytes() {
     }
 }
 
-#[test]
-fn a_pausing_reader_loses_nothing_when_a_long_gap_closes() {
-    let mut paced = Paced::new(config());
-    let reader = paced.subscribe(pausing(8));
+/// Closes a gap before more facts than the queue and its reserve take, and expects them all.
+#[track_caller]
+fn assert_survives_a_long_gap(mut paced: Paced, request: Subscribe) {
+    let reader = paced.subscribe(request);
     assert_eq!(paced.send(1, [1]), 1);
-    // Facts behind a missing number return their credit. These exceed the queue and its reserve.
+    // Facts behind a missing number return their credit.
     assert_eq!(paced.send(1, 3..=500), 498);
     assert_eq!(paced.send(1, [2]), 1);
     paced.assert_reads(reader, 500);
+}
+
+#[test]
+fn a_pausing_reader_loses_nothing_when_a_long_gap_closes() {
+    assert_survives_a_long_gap(Paced::new(config()), pausing(8));
+}
+
+#[test]
+fn a_lagging_reader_loses_nothing_when_a_long_gap_closes_in_a_paced_replay() {
+    let paced = Paced::with_capabilities(config(), capability::CREDIT | capability::HISTORY);
+    assert_survives_a_long_gap(paced, open().history(Start::Oldest).queue_capacity(8));
 }
 
 /// Fills a queue with facts, and then sends gaps, which need no credit. Returns whether the client
