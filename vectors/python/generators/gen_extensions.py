@@ -140,9 +140,12 @@ def workers(f: Family) -> None:
         bit, fields = EXAMPLES.get(kind) or (0, gen_frames.GOOD[kind])
         body = enc(frame(form, **fields))
         f.accept(form, given(K.workers | bit, "open", body), known=True)
-        f.accept(f"{form}_without_its_bit", given(bit, "open", body), known=False)
+        f.accept(f"{form}_without_its_bit", given(63 | bit, "open", body), known=False)
         if bit:
             f.accept(f"{form}_with_only_workers", given(K.workers, "open", body), known=False)
         gen_frames.faults(f, partial(given, K.workers | bit), "open", form, fields, FRAMES[form])
+    for kind in ("subscribe_paced", "subscribe_tallied"):
+        bare = given(K.workers | EXAMPLES[kind][0], "open", enc(frame(f"{kind}_worker", **PACED)))
+        f.accept(f"{kind}_worker_without_optional_keys", bare, known=True)
     other = enc(frame("unsubscribe_worker", id=1))
     f.accept("no_other_type_has_a_worker_form", given(K.workers, "open", other), known=False)

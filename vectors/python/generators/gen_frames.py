@@ -206,7 +206,7 @@ def faults(f, put, phase, kind, good, table):
     every = {**good}
     if kind == "feed_open":
         every.update(mesh=STATION.id, resume=POSITION)
-    if kind == "subscribe":
+    if kind in ("subscribe", "subscribe_worker"):
         every["resume"] = POSITION
     if kind == "skipped":
         every.update(reason="peer_interrupted", peer=STATION.id)

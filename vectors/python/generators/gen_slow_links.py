@@ -92,6 +92,10 @@ def reports(f: Family) -> None:
     t.keepalive(6000)
     t.trickle(PHOTO, 10_000, 700, 7)
     t.save("three_reports_fit_into_the_peers_interval", 9000, received=[2000, 4000, 6000])
+    t = Trace(f, "node")
+    t.keepalive(600_000)
+    t.trickle(PHOTO, 10_000, 7000, 2)
+    t.save("a_long_interval_does_not_delay_reports", 29_000, received=[10_000, 20_000])
 
 
 def publications(f: Family) -> None:
