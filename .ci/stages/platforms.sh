@@ -8,6 +8,20 @@ extension() {
 # The Python package: ruff, mypy, its stubs and tests, the examples of the manual and the faults.
 pytest() {
     need mosquitto
+    # How a program exits depends on the interpreter, so `full` also tries an old and a new one.
+    local version root
+    for version in 3.10 3.13; do
+        is_full || break
+        root=$tools/python-$version
+        if [ -x "$root/bin/python" ] ||
+            micromamba create -q -y -p "$root" --override-channels -c conda-forge "python=$version"
+        then
+            export TIDINGS_PYTHONS=${TIDINGS_PYTHONS:-}:$root/bin/python
+        else
+            echo "SKIPPED: Python $version needs micromamba"
+            [ "$TIDINGS_SKIPS" = allow ]
+        fi
+    done
     drivers/python/run
 }
 

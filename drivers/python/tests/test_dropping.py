@@ -95,4 +95,4 @@ def test_the_exit_hook_waits_for_a_dropped_node_and_its_report(server, script):
     child.tell()
     child.expect("waiting up to")
     station.signal(signal.SIGCONT)
-    assert child.finish(1).count("closing a node: a station refused 1 publication") == 1
+    assert child.finish(120).count("closing a node: a station refused 1 publication") == 1

@@ -141,14 +141,14 @@ def test_the_exit_hook_waits_for_a_station_to_return(abandoned, server):
 
 
 def test_the_exit_hook_reports_what_no_station_has_taken(abandoned):
-    assert "closing a node: 3 publications got no answer" in abandoned("resend_for=8").finish(1)
+    assert "closing a node: 3 publications got no answer" in abandoned("resend_for=8").finish(120)
 
 
 def test_ctrl_c_ends_the_exit_hook_with_a_report(abandoned):
     child = abandoned()
     child.expect("waiting up to")
     child.signal(signal.SIGINT)
-    assert "closing a node: 3 publications got no answer" in child.finish(1)
+    assert "closing a node: 3 publications got no answer" in child.finish(120)
 
 
 @pytest.mark.parametrize("end", ["raise KeyboardInterrupt", "with node: raise KeyboardInterrupt"])

@@ -50,7 +50,7 @@ def test_close_succeeds_and_its_own_messages_go_to_standard_error(start):
 
 def test_a_failure_of_closing_is_reported_although_the_handler_cannot_publish_it(start):
     _, child = start("node.submit('demo/a', 1); tidings._lifetime.FINISH = 0")
-    output = child.finish(1)
+    output = child.finish(120)
     assert "got no answer" in output and "Traceback" not in output
 
 

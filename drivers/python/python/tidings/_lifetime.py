@@ -156,6 +156,14 @@ def _close_at_exit(_process: int) -> None:
 
 @atexit.register
 def _close_all() -> None:
+    try:
+        _close_nodes()
+    finally:
+        # Logging a failure can raise, as it does if standard error is closed.
+        _exit.report()
+
+
+def _close_nodes() -> None:
     end = time.monotonic() + (finish_time(getattr(sys, "last_value", None)) or FINISH)
     for node in _open.copy():
         try:
@@ -166,4 +174,3 @@ def _close_all() -> None:
     end = time.monotonic() + _REPORT
     while _dropped and time.monotonic() < end:
         time.sleep(0.01)
-    _exit.report()
