@@ -7,6 +7,8 @@
 //!
 //! This module serves the drivers of this project. It is not part of the public interface.
 
+mod dropping;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
@@ -19,6 +21,7 @@ pub use tidings::internal::node::Mode;
 use tidings::internal::node::{FinishPhase, LineEvent, Offered, Op};
 use tidings::{Client, Instant, NotAccepted, Now, Publish, Refusal, Refused, Ticket};
 
+pub use self::dropping::{await_dropped, finish_dropped};
 use crate::requests::{self, NodeHandle};
 use crate::{ClientRef, EpochFile, NodeError};
 
@@ -88,6 +91,8 @@ pub enum Warning {
     Stalled(Refusal, Duration),
     /// No station has answered this many of the last replies.
     Unanswered(u64),
+    /// The drop of a node has returned, although no station has accepted this many submissions.
+    Unfinished(u64),
 }
 
 /// The calls that are in the line, or have not taken their results yet.
@@ -359,16 +364,4 @@ impl Finishing {
             _ => Ok(()),
         }
     }
-}
-
-/// Lets a node whose last handle is gone finish, if it has unanswered submissions. Returns false if
-/// the driver should close it at once. A panic that unwinds must not wait for stations.
-pub fn finish_dropped(client: &mut Client, now: Now) -> bool {
-    let finishes = client.open_submissions() > 0 && !std::thread::panicking();
-    if finishes {
-        client.finish(now, None, false);
-        // A `finish` that was cancelled may still wait for its outbox.
-        client.resume_finish(now);
-    }
-    finishes
 }

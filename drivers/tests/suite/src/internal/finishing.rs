@@ -3,6 +3,8 @@
 //!
 //! They need the methods of `AbandoningDriver`. Each driver's tests run them with `__finishing!`.
 
+pub mod dropping;
+
 use std::thread::{Scope, ScopedJoinHandle, scope};
 use std::time::Duration;
 
@@ -20,7 +22,17 @@ const PROCEDURE: &str = "echo";
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __finishing {
+    (@dropping [$driver:ty] $($case:ident)*) => {
+        $(
+            #[test]
+            #[ignore = "slow"]
+            fn $case() {
+                $crate::internal::finishing::dropping::$case(<$driver as $crate::Driver>::new());
+            }
+        )*
+    };
     ($driver:ty) => {
+        $crate::__finishing! { @dropping [$driver] a_drop_waits_while_a_slow_link_transfers }
         $crate::__abandoned! { @tests finishing [$driver]
             a_reply_outlasts_its_link
             a_reply_without_a_station_does_not_fail_finish

@@ -147,6 +147,13 @@ impl Log {
                 );
                 self.warn(Subject::Publications, text);
             }
+            Warning::Unfinished(count) => {
+                let text = format_args!(
+                    "a node was dropped before a station had accepted {count} of its publications, \
+                     which may be lost; call `close` to wait for them"
+                );
+                self.warn(Subject::Publications, text);
+            }
         }
     }
 
