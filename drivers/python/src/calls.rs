@@ -1,14 +1,17 @@
 //! Request and reply for Python: calling a procedure of another node, and serving one.
 
+use std::sync::Arc;
+
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 use tidings::RealmId;
-use tidings::call::{Call, CallError};
+use tidings::call::{Call, CallError, RequestId};
 use tidings_common::node::{self as steps, Driver};
 use tidings_common::requests::OpenService;
 use tidings_mio::{IncomingCall, Node};
 
 use crate::errors::{Closed, Failure};
+use crate::holds::{Hold, Holds, Taker};
 use crate::owned::Owned;
 use crate::step::{Lookout, Step, until};
 
@@ -21,13 +24,19 @@ pub(crate) fn call(node: &Owned<Node>, call: Call) -> PyResult<Step> {
 }
 
 /// The step that waits until a station passes a procedure's calls to this node.
-pub(crate) fn serve(node: &Owned<Node>, realm: RealmId, procedure: String) -> PyResult<Step> {
+pub(crate) fn serve(
+    node: &Owned<Node>,
+    holds: Holds,
+    realm: RealmId,
+    procedure: String,
+) -> PyResult<Step> {
     Step::new(node, |node| async move {
         let service = OpenService::start(&node, realm, &procedure)?;
         until(&node, steps::service_accepted(&service)).await?;
         Ok(Service {
             service: Owned::new(service),
             node: Owned::new(node),
+            holds,
         })
     })
 }
@@ -37,19 +46,23 @@ pub(crate) struct Service {
     /// Absent once the service is closed.
     service: Owned<OpenService<Node>>,
     node: Owned<Node>,
+    holds: Holds,
 }
 
 #[pymethods]
 impl Service {
     /// The step that waits for a request. Its result is `None` once the service has ended.
-    fn next(this: &Bound<'_, Self>) -> PyResult<Step> {
-        let service = this.clone().unbind();
+    #[pyo3(signature = (greenlet = 0))]
+    fn next(this: &Bound<'_, Self>, greenlet: usize) -> PyResult<Step> {
+        let (service, taker) = (this.clone().unbind(), Taker::current(greenlet));
+        this.get().holds.release(taker);
         Step::new(&this.get().node, |node| async move {
             let call = until(&node, || next_call(&service.get().service)).await;
-            Ok(call.map(|call| Request {
+            Ok(call.map(|(id, call)| Request {
                 caller: call.caller().to_string(),
                 body: call.body().to_vec(),
                 call: Owned::new(call),
+                hold: service.get().holds.add(taker, id),
                 _service: service,
             }))
         })
@@ -61,7 +74,7 @@ impl Service {
 }
 
 /// Returns `None` if the service must wait, and `Some(None)` at its end.
-fn next_call(service: &Owned<OpenService<Node>>) -> Option<Option<IncomingCall>> {
+fn next_call(service: &Owned<OpenService<Node>>) -> Option<Option<(RequestId, IncomingCall)>> {
     let Some(service) = &*service.lock_for_step() else {
         return Some(None);
     };
@@ -69,34 +82,42 @@ fn next_call(service: &Owned<OpenService<Node>>) -> Option<Option<IncomingCall>>
     let Some(request) = node.poll_client(|client, now| service.next_request(client, now)) else {
         return node.is_closed().then_some(None);
     };
-    Some(Some(service.incoming(request)))
+    Some(Some((request.id, service.incoming(request))))
 }
 
 /// A call that awaits its reply. Leaving its `with` block unanswered fails the call, and so does
 /// dropping it.
 #[pyclass(frozen, module = "tidings")]
 pub(crate) struct Request {
-    /// The id of the node that signed the request. The service decides whether it may call.
-    #[pyo3(get)]
     caller: String,
     body: Vec<u8>,
     /// Absent once it is answered.
     call: Owned<IncomingCall>,
+    hold: Arc<Hold>,
     /// Keeps the node open for the reply, if the program has dropped its other handles.
     _service: Py<Service>,
 }
 
 #[pymethods]
 impl Request {
+    /// The id of the node that signed the request. The service decides whether it may call.
+    #[getter]
+    fn caller(&self) -> &str {
+        self.hold.note_use();
+        &self.caller
+    }
+
     /// The caller's bytes.
     #[getter]
     fn body<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
+        self.hold.note_use();
         PyBytes::new(py, &self.body)
     }
 
     /// How many more seconds the caller waits, at most. It is 0 once the request is answered.
     #[getter]
     fn time_left(&self) -> PyResult<f64> {
+        self.hold.note_use();
         let left = self.call.lock()?.as_ref().map(IncomingCall::time_left);
         Ok(left.unwrap_or_default().as_secs_f64())
     }
@@ -115,6 +136,7 @@ impl Request {
     }
 
     fn __enter__(this: Bound<'_, Self>) -> Bound<'_, Self> {
+        this.get().hold.note_use();
         this
     }
 

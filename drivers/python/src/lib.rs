@@ -12,6 +12,7 @@ mod calls;
 mod errors;
 mod fact;
 mod files;
+mod holds;
 mod invite;
 mod latest;
 mod logs;

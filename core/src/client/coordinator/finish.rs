@@ -11,6 +11,7 @@ use core::task::Poll;
 
 use super::Client;
 use super::waits::{FINISH, LASTING};
+use crate::call::RequestId;
 use crate::client::line::{LineEvent, Mode};
 use crate::client::publishing::{Interest, Publishing};
 use crate::{Duration, Instant, NotAccepted, Now, Refusal, soonest};
@@ -100,6 +101,21 @@ impl Client {
             (finish.is_delayed, finish.since) = (false, now);
             self.run_line();
         }
+    }
+
+    /// Ends the first phase of `finish`, for a driver which knows that no handler can run.
+    pub fn stop_awaiting_handlers(&mut self, now: Now) {
+        let now = self.advance_clock(now).mono;
+        if let Some(finish) = &mut self.finish {
+            finish.held_until = now;
+            self.run_line();
+        }
+    }
+
+    /// Fails a request whose handler cannot answer it before the node has closed.
+    pub fn fail_held(&mut self, now: Now, request: RequestId) {
+        // If even this cannot be sent, the call times out.
+        self.reply(now, request, Err(UNANSWERED)).ok();
     }
 
     /// Returns `None` before `finish`.
@@ -192,8 +208,7 @@ impl Client {
             return false;
         }
         for request in held {
-            // If even this cannot be sent, the call times out.
-            self.reply(self.now, request, Err(UNANSWERED)).ok();
+            self.fail_held(self.now, request);
         }
         true
     }

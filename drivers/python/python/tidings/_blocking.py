@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from . import _native, _thread_wait
+from ._greenlet_wait import current_greenlet
 from ._handles import BaseNode, BaseReader, BaseService
 from ._latest import BaseLatest, Change
 from ._lifetime import finish_time, leaving_block
@@ -230,12 +231,16 @@ class Node(BaseNode):
         reply, and for each earlier `send`, but for at most 5 s without a link. Calls of `close`
         that overlap get the same result, and the earliest `timeout` counts.
 
+        It fails a request at once if only its own caller could answer it: if the program has no
+        other thread, or if a signal handler has interrupted the code that took the request. To
+        answer that request first, let the handler close only the service.
+
         It first drains an outbox while that makes progress, and for 2 s if it cannot. What is left
         is logged, and waits for the next run. `timeout` limits both together.
 
         Raises `NotAccepted` as `flush` does. Publications that still have no answer are unknown.
         """
-        with self._lifetime.closing(timeout) as step:
+        with self._lifetime.closing(timeout, blocks=True) as step:
             if step:
                 wait(step)
 
@@ -316,7 +321,7 @@ class Service(BaseService):
 
     def next(self, timeout: Duration | None = None) -> Request | None:
         """Returns the next request, or None once the service is closed."""
-        return wait(self._part.next(), timeout)
+        return wait(self._part.next(current_greenlet()), timeout)
 
     def __iter__(self) -> Iterator[Request]:
         return iter(self.next, None)

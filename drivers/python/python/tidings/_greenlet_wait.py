@@ -51,3 +51,9 @@ def hub_waiters() -> _Waiters | None:
     if (found := _all_waiters.get(hub)) is None:
         found = _all_waiters[hub] = _Waiters()
     return found
+
+
+def current_greenlet() -> int:
+    """The id of the caller's greenlet, or 0 in a program without gevent."""
+    getcurrent = getattr(sys.modules.get("gevent"), "getcurrent", None)
+    return id(getcurrent()) if getcurrent else 0

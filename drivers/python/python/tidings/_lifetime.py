@@ -15,6 +15,7 @@ from typing import TypeVar
 from weakref import ref
 
 from . import _exit, _native
+from ._closer import finish_blocking
 from ._errors import Error, NotAccepted
 from ._logs import forward_logs, log
 from ._native import FINISH
@@ -64,12 +65,14 @@ class Lifetime:
         return part
 
     @contextmanager
-    def closing(self, timeout: Duration | None) -> Iterator["_native.Step[object] | None"]:
+    def closing(
+        self, timeout: Duration | None, *, blocks: bool = False
+    ) -> Iterator["_native.Step[object] | None"]:
         """Yields the step that flushes and closes. The node is closed however the wait ends."""
         if not self.is_open:
             yield None
             return
-        step = self._node.finish(timeout)
+        step = finish_blocking(self._node, timeout) if blocks else self._node.finish(timeout, True)
         try:
             yield step
         finally:
@@ -83,7 +86,7 @@ class Lifetime:
 
     def close_or_log(self, timeout: Duration | None) -> None:
         self._is_unattended = True
-        with self._logging_failure_once(), self.closing(timeout) as step:
+        with self._logging_failure_once(), self.closing(timeout, blocks=True) as step:
             if step:
                 wait(step)
 
