@@ -3,6 +3,7 @@
  * how long they wait.
  */
 
+import { onAbort } from "./abort.js";
 import type { Engine } from "./engine.js";
 import { TidingsError } from "./errors.js";
 import { onExit } from "./host.js";
@@ -16,8 +17,7 @@ type Result = number | null;
 
 interface Call {
   readonly isSend: boolean;
-  readonly signal: AbortSignal | undefined;
-  readonly abort: () => void;
+  readonly stopWatching: () => void;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -64,15 +64,14 @@ export class Line {
     }
   }
 
-  #wait(number: number, isSend: boolean, signal: Call["signal"]): Promise<Result> {
+  #wait(number: number, isSend: boolean, signal: AbortSignal | undefined): Promise<Result> {
     return new Promise((resolve, reject) => {
       const abort = () => {
         // A call that has its result keeps it, so an aborted `submit` has sent nothing.
         if (this.#engine.node.withdraw(number)) this.#take(number)?.reject(signal?.reason);
         this.#engine.wake();
       };
-      this.#calls.set(number, { isSend, signal, abort, resolve, reject });
-      signal?.addEventListener("abort", abort);
+      this.#calls.set(number, { isSend, stopWatching: onAbort(signal, abort), resolve, reject });
     });
   }
 
@@ -101,7 +100,7 @@ export class Line {
   #take(number: number): Call | undefined {
     const call = this.#calls.get(number);
     this.#calls.delete(number);
-    call?.signal?.removeEventListener("abort", call.abort);
+    call?.stopWatching();
     return call;
   }
 

@@ -1,3 +1,4 @@
+import { onAbort } from "./abort.js";
 import { checkOptions, checkStore, entryName, millis } from "./arguments.js";
 import { Engine } from "./engine.js";
 import { invalid } from "./errors.js";
@@ -157,9 +158,8 @@ function watchLinks(engine: Engine, onLinks: (links: Link[]) => void): void {
 function abortable<T>(result: T | Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   return new Promise((resolve, reject) => {
     const abort = () => reject(signal?.reason as Error);
-    signal?.addEventListener("abort", abort);
+    const stopWatching = onAbort(signal, abort);
     if (signal?.aborted) abort();
-    const remove = () => signal?.removeEventListener("abort", abort);
-    void Promise.resolve(result).then(resolve, reject).finally(remove);
+    void Promise.resolve(result).then(resolve, reject).finally(stopWatching);
   });
 }

@@ -1,5 +1,6 @@
 /** What readers, views and services share: they close with their node or their signal. */
 
+import { onAbort } from "./abort.js";
 import { messageOf, warn } from "./errors.js";
 
 export interface Part {
@@ -13,8 +14,7 @@ export class Parts {
   /** Closes `part` when `signal` is aborted. */
   add(part: Part, signal: AbortSignal | undefined): void {
     const abort = () => void part.close().catch((error: unknown) => warn(messageOf(error)));
-    signal?.addEventListener("abort", abort);
-    this.#open.set(part, () => signal?.removeEventListener("abort", abort));
+    this.#open.set(part, onAbort(signal, abort));
     if (signal?.aborted) abort();
   }
 

@@ -1,5 +1,7 @@
 /** The calls of one node that wait. */
 
+import { onAbort } from "./abort.js";
+
 /** Returns `undefined` until the call has a result. It takes that result only when it returns it. */
 export type Attempt<T> = () => T | undefined;
 
@@ -7,8 +9,7 @@ interface Waiter {
   /** Returns whether it has resolved the call. */
   readonly attempt: () => boolean;
   readonly reject: (error: unknown) => void;
-  readonly signal: AbortSignal | undefined;
-  readonly abort: () => void;
+  readonly stopWatching: () => void;
 }
 
 export class Waiters {
@@ -17,6 +18,7 @@ export class Waiters {
   /** Waits until `attempt` returns something or throws. After an abort, it is not called again. */
   add<T>(attempt: Attempt<T>, signal: AbortSignal | undefined): Promise<T> {
     return new Promise((resolve, reject) => {
+      signal?.throwIfAborted();
       const waiter: Waiter = {
         attempt() {
           const result = attempt();
@@ -24,11 +26,8 @@ export class Waiters {
           return result !== undefined;
         },
         reject,
-        signal,
-        abort: () => this.#fail(waiter, signal?.reason),
+        stopWatching: onAbort(signal, () => this.#fail(waiter, signal?.reason)),
       };
-      signal?.throwIfAborted();
-      signal?.addEventListener("abort", waiter.abort);
       this.#all.add(waiter);
     });
   }
@@ -57,6 +56,6 @@ export class Waiters {
 
   #remove(waiter: Waiter): void {
     this.#all.delete(waiter);
-    waiter.signal?.removeEventListener("abort", waiter.abort);
+    waiter.stopWatching();
   }
 }
