@@ -193,6 +193,12 @@ impl Distributor {
 
     /// Takes over the keys of an earlier run, and hands out only stored keys from now on.
     pub(crate) fn use_store(&mut self, now: Now, stored: Option<&[u8]>) -> Result<(), ConfigError> {
+        if stored.is_none() && self.config.keep_keys.is_none() {
+            return Err(ConfigError {
+                setting: "keep_keys",
+                must: "set at the first start, to the time for which the stations keep facts",
+            });
+        }
         self.storage = Some(Storage::default());
         let owns = |prefix: &str| self.config.owns(prefix);
         let restore = |bytes| self.keys.restore(now, bytes, self.config.realm, owns);

@@ -49,8 +49,8 @@ impl Node {
     ///
     /// The keys outlast a restart in the folder `FILE.ID.data` beside that file, where `ID` is the
     /// first 16 digits of the node's id. No member gets a key before it is stored. A write that
-    /// fails is logged, and repeated every second. Set [`DistributorConfig::keep_keys`] to the
-    /// time for which the stations keep facts. Otherwise the first start logs a warning.
+    /// fails is logged, and repeated every second. The first start needs
+    /// [`DistributorConfig::keep_keys`], with the time for which the stations keep facts.
     ///
     /// # Errors
     /// The configuration is invalid, the file cannot be read, or the folder cannot be used.
@@ -60,7 +60,7 @@ impl Node {
         config: DistributorConfig,
         removed: RemovedFile,
     ) -> Result<Distributor, DistributorError> {
-        let store = Distributor::default_store(&self.client_ref(), &config, &removed)?;
+        let store = Distributor::default_store(&self.client_ref(), &removed)?;
         self.start_distributor_with_store(config, removed, store)
     }
 

@@ -127,7 +127,9 @@ impl DistributorConfig {
     /// Keeps each key for this long after its period, so that members can open history of that age.
     /// `Duration::MAX` means for ever. A key always lasts 70 minutes.
     ///
-    /// Default: the time in the stored snapshot, or else those 70 minutes.
+    /// A distributor with a store needs this at its first start, because it cannot know how long
+    /// the stations keep facts. Later starts default to the stored time. Without a store, the
+    /// default is those 70 minutes.
     #[must_use]
     pub fn keep_keys(mut self, time: Duration) -> Self {
         self.keep_keys = Some(time);

@@ -7,7 +7,10 @@ use tidings_sim::Deployment;
 use super::{DISTRIBUTOR, MINUTE, Member, READER, WRITER, site, status};
 
 fn start(site: &mut Deployment, org: &str, stored: Option<&[u8]>) -> Result<(), ConfigError> {
-    let config = DistributorConfig::new(Deployment::realm(), org);
+    let mut config = DistributorConfig::new(Deployment::realm(), org);
+    if stored.is_none() {
+        config = config.keep_keys(tidings::Duration::ZERO);
+    }
     site.with(DISTRIBUTOR, |client, now| {
         client.start_distributor_with_store(now, config, stored)
     })

@@ -207,7 +207,11 @@ impl<'a> Service<'a> {
             .map(revocations::revoked)
             .transpose()?
             .unwrap_or_default();
-        let config = config.secrets(secrets).removed(revoked.iter().copied());
+        let mut config = config.secrets(secrets).removed(revoked.iter().copied());
+        if !config.has_keep_keys() && !keys.exists() {
+            // Only `up` gets here, with a folder that keeps no sealed history.
+            config = config.keep_keys(Duration::ZERO);
+        }
         // `up` creates the file of removed nodes, and so does each run that has stored keys.
         let expects_removed =
             Folder::new(key.with_file_name("")).operator_file().exists() || keys.exists();

@@ -7,7 +7,7 @@ use serde_json::Value;
 use tidings::RealmId;
 use tidings::distributor::DistributorConfig;
 use tidings_common::files::NodeConfig;
-use tidings_tokio::{Distributor, NodeBuilder, RemovedFile};
+use tidings_tokio::{Distributor, DistributorError, NodeBuilder, RemovedFile};
 
 use crate::common::{numbers, wait_until};
 use crate::daily_use::membership::{Realm, follow_manual};
@@ -114,9 +114,13 @@ fn stored_facts_stay_readable_after_a_restart_without_flags() {
     assert_eq!(org.member("alice", replay).exits(0).out(), numbers(0, 10));
 }
 
-/// Starts the distributor twice with `host`, which returns its node and its handle.
+/// Starts the distributor with `host`, which returns its node and its handle.
 fn a_hosted_distributor_keeps_its_keys<N>(
-    host: impl Fn(NodeConfig, DistributorConfig, RemovedFile) -> (N, Distributor),
+    host: impl Fn(
+        NodeConfig,
+        DistributorConfig,
+        RemovedFile,
+    ) -> Result<(N, Distributor), DistributorError>,
 ) {
     let org = Org::with_stations("--keep demo=30d");
     let removed = RemovedFile::new(org.realm.site.folder.join("removed"));
@@ -125,8 +129,11 @@ fn a_hosted_distributor_keeps_its_keys<N>(
         Duration::from_secs(30 * 86_400),
         DistributorConfig::new(RealmId::of_name("demo"), "acme"),
     );
+    let try_start = |config| host(org.config("key = 'keys.key'"), config, removed.clone());
+    let refusal = try_start(config.clone()).err().expect("a refusal");
+    assert!(refusal.to_string().contains("keep_keys"), "{refusal}");
     let start = |config| {
-        let (node, distributor) = host(org.config("key = 'keys.key'"), config, removed.clone());
+        let (node, distributor) = try_start(config).unwrap();
         wait_until(|| distributor.status().unwrap().ready.is_ok());
         assert_eq!(distributor.status().unwrap().keep_keys, month);
         (distributor, node)
@@ -148,8 +155,8 @@ fn a_distributor_on_tokio_keeps_its_keys_across_a_restart() {
     a_hosted_distributor_keeps_its_keys(|node, config, removed| {
         let node = NodeBuilder::from(node.subscriber().unwrap());
         let node = node.start().unwrap();
-        let distributor = node.start_distributor(config, removed).unwrap();
-        (node, distributor)
+        let distributor = node.start_distributor(config, removed)?;
+        Ok((node, distributor))
     });
 }
 
@@ -158,8 +165,8 @@ fn a_distributor_on_tokio_keeps_its_keys_across_a_restart() {
 fn a_distributor_on_mio_keeps_its_keys_across_a_restart() {
     a_hosted_distributor_keeps_its_keys(|node, config, removed| {
         let node = tidings_mio::Node::start(node.subscriber().unwrap()).unwrap();
-        let distributor = node.start_distributor(config, removed).unwrap();
-        (node, distributor)
+        let distributor = node.start_distributor(config, removed)?;
+        Ok((node, distributor))
     });
 }
 

@@ -26,7 +26,6 @@ impl Distributor {
     #[doc(hidden)]
     pub fn default_store(
         client: &ClientRef,
-        config: &DistributorConfig,
         file: &RemovedFile,
     ) -> Result<KeyStore, DistributorError> {
         // A mistyped path must not get a folder.
@@ -34,14 +33,7 @@ impl Distributor {
         let folder = file.data_folder(client.with(|client, _| client.id()));
         let path = KeyStore::path_in(&folder);
         drop(StateFile::new(&path).and_then(|state| state.lock(RESTART_TIMEOUT)));
-        let store = KeyStore::open(folder).map_err(DistributorError::Store)?;
-        if !config.has_keep_keys() && !path.exists() {
-            tracing::warn!(
-                target: "tidings",
-                "sealed history becomes unreadable after 70 minutes. set the distributor's keep_keys to the time for which the stations keep facts"
-            );
-        }
-        Ok(store)
+        KeyStore::open(folder).map_err(DistributorError::Store)
     }
 
     /// Starts a distributor for a driver, which must then run the writer.
