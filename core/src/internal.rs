@@ -9,7 +9,9 @@ pub use crate::endpoint::progress::{
 pub use crate::endpoint::requests::{Coverage, coverage, needs_resolver};
 pub use crate::endpoint::waits::{called_at, expect_waiting_calls, expects_keys, waiting};
 pub use crate::reader::peer_wait::peer_patience;
-pub use crate::station::driver_calls::{drill, is_drill, is_slow_responder};
+pub use crate::station::driver_calls::{
+    NEEDS_ADMISSION, NEEDS_STORE, drill, hosting_faults, is_drill, is_exposed, is_slow_responder,
+};
 pub use crate::station_endpoint::limiter::{Limiter, Permit};
 pub use crate::wire::wrapper::unwrap_position;
 

@@ -47,7 +47,7 @@ mod table;
 use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::net::IpAddr;
+use core::net::{IpAddr, Ipv4Addr};
 
 use self::connections::{Connections, Visit};
 use self::limiter::Limiter;
@@ -107,12 +107,14 @@ impl StationEndpoint {
     /// A setting or the key cannot be used, or the [`Settings`] lack a rule or a store that they
     /// must have. A station that is not plain also needs the feature `tls-aws-lc`.
     pub fn new(mut settings: Settings, now: Now, mut entropy: Entropy) -> Result<Self, Error> {
-        let config = settings.config.for_endpoint(!settings.is_plain);
-        settings.config = config.map_err(Error::Config)?;
+        settings.config = settings.config.listen_on(match settings.is_plain {
+            true => Ipv4Addr::LOCALHOST.into(),
+            false => Ipv4Addr::UNSPECIFIED.into(),
+        });
         Self::start(settings, now, Seed::new(entropy.draw()), entropy)
     }
 
-    /// Like `new`, but leaves the rules as they are. No other host can reach a test bed.
+    /// Like `new`, for a station of the test bed, which has no listener.
     pub(crate) fn start(
         settings: Settings,
         now: Now,

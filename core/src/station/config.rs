@@ -6,11 +6,13 @@
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::net::IpAddr;
 use core::time::Duration;
 
 use sha2::{Digest, Sha256};
 
 use super::logs::{ENTRY_OVERHEAD, LogChoice, Stored};
+use super::records::hosting::{Hosting, Reach};
 use super::records::{AccessRules, Admission, RecordsConfig};
 use super::types::MIN_PEER_FRAME;
 use crate::api::error::ConfigError;
@@ -68,6 +70,7 @@ pub enum SlowSubscribers {
 pub struct StationConfig {
     pub(crate) signer: SignerBox,
     pub(crate) allow_local: bool,
+    reach: Reach,
     pub(crate) max_frame: u32,
     pub(crate) probe_every: Duration,
     pub(crate) pinned: Vec<RealmId>,
@@ -98,6 +101,7 @@ impl StationConfig {
         Self {
             signer: SignerBox(Box::new(signer)),
             allow_local: false,
+            reach: Reach::default(),
             max_frame: DEFAULT_MAX_FRAME,
             probe_every: PROBE_EVERY,
             pinned: Vec::new(),
@@ -124,6 +128,30 @@ impl StationConfig {
     #[must_use]
     pub fn allow_local(mut self, allow: bool) -> Self {
         self.allow_local = allow;
+        self
+    }
+
+    /// Says that the station has a listener on `address`. Call it for each listener if you drive a
+    /// [`Station`](crate::Station) yourself. `StationEndpoint` and the drivers call it for you.
+    ///
+    /// A station with a listener must [store its records](Self::store_records) if it
+    /// [trusts](Self::trust) a realm's key, because a restart would otherwise forget its
+    /// revocations. Beyond loopback, it also needs a rule for [admission](Self::admit), and a realm
+    /// without one admits nobody. Both hold for [later rules](crate::Station::set_rules) too.
+    #[must_use]
+    pub fn listen_on(mut self, address: IpAddr) -> Self {
+        self.reach = self.reach.max(match address.to_canonical().is_loopback() {
+            true => Reach::ThisHost,
+            false => Reach::OtherHosts,
+        });
+        self
+    }
+
+    /// Says that a proxy or a tunnel brings other hosts to the station. It then has the rules of a
+    /// station that [listens](Self::listen_on) beyond loopback.
+    #[must_use]
+    pub fn behind_proxy(mut self) -> Self {
+        self.reach = Reach::OtherHosts;
         self
     }
 
@@ -289,7 +317,8 @@ impl StationConfig {
     /// Sets the key that signs a realm's records.
     ///
     /// The station then refuses that realm's records from other signers, reserves room for the
-    /// genuine ones, and exempts their issuers from the rate limit.
+    /// genuine ones, and exempts their issuers from the rate limit. It must
+    /// [store its records](Self::store_records).
     #[must_use]
     pub fn trust(mut self, realm: RealmId, realm_key: KeyId) -> Self {
         self.records.rules = self.records.rules.trust(realm, realm_key);
@@ -304,7 +333,8 @@ impl StationConfig {
         self
     }
 
-    /// Sets the admission for all other realms. Default: [`Admission::Open`].
+    /// Sets the admission for all other realms. Default: nobody if
+    /// [other hosts can reach the station](Self::listen_on), and otherwise [`Admission::Open`].
     ///
     /// With [`Admission::Members`], a realm without a trusted key admits nobody.
     #[must_use]
@@ -427,23 +457,12 @@ impl StationConfig {
         Ok(())
     }
 
-    /// Applies the rules for an endpoint's station. If other hosts can reach it, it needs a rule
-    /// for admission, and admits nobody to a realm without one. It must not forget revocations.
-    pub(crate) fn for_endpoint(mut self, is_exposed: bool) -> Result<Self, ConfigError> {
-        let refuse = |setting, must| Err(ConfigError { setting, must });
-        if is_exposed && !self.records.rules.close_other_realms() {
-            return refuse(
-                "admit",
-                "set for a realm, such as to `Admission::Members` or `Open`",
-            );
+    pub(super) fn hosting(&self) -> Hosting {
+        Hosting {
+            reach: self.reach,
+            // A drill has given up its backbone on purpose, and no member relies on it.
+            keeps_records: self.records.durable || self.is_drill,
         }
-        if self.records.rules.has_realm_key() && !self.records.durable && self.backbone.is_none() {
-            return refuse(
-                "store_records",
-                "set with `trust`, or a restart forgets revocations",
-            );
-        }
-        Ok(self)
     }
 
     /// Sets the limits.
@@ -534,7 +553,7 @@ impl StationConfig {
         }
         self.kept.values().try_for_each(Stored::check)?;
         self.batch_signatures |= !self.kept.is_empty();
-        self.records.rules.check()?;
+        self.records.rules = self.hosting().apply(self.records.rules)?;
         self.check_peers(self.peers.len())?;
         self.fit_to_backbone().map(ValidStationConfig)
     }

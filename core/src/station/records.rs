@@ -19,6 +19,7 @@ mod admission;
 mod announcements;
 mod config;
 mod holders;
+pub(crate) mod hosting;
 mod identities;
 mod permissions;
 mod rules;

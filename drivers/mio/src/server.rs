@@ -1,9 +1,8 @@
 //! Runs a station (server) without an async runtime, by giving the core's `Station` a listening
 //! socket.
 //!
-//! `StationServer` runs it on the thread of `thread.rs`, and starts the threads that store its kept
-//! (persistent) realms. `PollDriver::station` runs it in the application's own loop, and refuses
-//! settings with a kept realm, because nothing would run the store.
+//! `StationServer` runs it on the thread of `thread.rs`, and starts the threads of its stores.
+//! `PollDriver::station` runs it in the application's own loop, which then also serves the stores.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,7 +18,7 @@ use tidings_common::{
     ConnectionCounts, IoCounters, PeerAddress, PeerError, RejectedConnections, ResolverThread,
     StartError, StationSettings, tcp, timeouts,
 };
-use tidings_store::StoreMessage;
+use tidings_store::Stores;
 
 use crate::poll_driver::PollDriver;
 use crate::thread::{SOCKETS, Shared};
@@ -28,18 +27,20 @@ impl PollDriver<Station> {
     /// Creates a station that registers its sockets with `registry`, using tokens from `first`
     /// upwards. Also returns the bound address.
     ///
-    /// This driver starts no thread for the store of a kept realm. Serve one with
-    /// [`tidings::store`] and [`Self::with`].
+    /// This driver starts no thread. To keep a realm or the records on disk, add their stores to
+    /// [`Stores`] within [`StationSettings::configure`], and start those with your `mio::Waker`.
+    /// After each turn, call [`StoreThreads::serve`](crate::StoreThreads::serve) in [`Self::with`].
     ///
     /// # Errors
-    /// [`StartError`], also for settings that contain a store.
+    /// [`StartError`], also after `StationSettings::keep`, whose store nothing would run.
     pub fn station(
         mut settings: StationSettings,
         registry: &Registry,
         first: Token,
     ) -> Result<(Self, SocketAddr), StartError> {
         if !settings.take_stores().is_empty() {
-            let (setting, must) = ("keep", "used with StationServer, which runs the stores");
+            let setting = "keep";
+            let must = "used with StationServer. in your own loop, call `Stores::keep`";
             return Err(ConfigError { setting, must }.into());
         }
         let parts = settings.build()?;
@@ -103,9 +104,33 @@ impl StationServer {
     /// Starts listening and serves connections on its own thread until it is closed.
     ///
     /// # Errors
-    /// [`StartError`].
+    /// [`StartError`]. A station that other hosts can reach needs a rule for
+    /// [admission](tidings::StationConfig::admit). One that [trusts](tidings::StationConfig::trust)
+    /// a realm's key needs `start_with_store`, which has the feature `store`.
     pub fn start(mut settings: StationSettings) -> Result<Self, StartError> {
-        let (secure, stores) = (settings.is_secure(), settings.take_stores());
+        let stores = settings.take_stores();
+        Self::start_on(settings, stores)
+    }
+
+    /// Like [`start`](Self::start), with the records in `store`.
+    ///
+    /// The station acknowledges a record once it is on disk. The store runs on a thread of its own,
+    /// and closes with the station.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    #[cfg(feature = "store")]
+    pub fn start_with_store(
+        mut settings: StationSettings,
+        store: crate::RecordStore,
+    ) -> Result<Self, StartError> {
+        let mut stores = settings.take_stores();
+        let settings = settings.configure(|config| stores.keep_records(config, store));
+        Self::start_on(settings, stores)
+    }
+
+    fn start_on(settings: StationSettings, stores: Stores) -> Result<Self, StartError> {
+        let secure = settings.is_secure();
         // A station needs no resolver.
         let resolver = ResolverThread::default();
         let (shared, address) = Shared::start("tidings-station", resolver, |registry| {
@@ -118,8 +143,8 @@ impl StationServer {
             address,
             secure,
         };
-        let deliver = move |message| handle_store(&shared, message);
-        let started = server.shared.lock().stores.start(stores, deliver);
+        let started = stores.start(move || serve_stores(&shared));
+        let started = started.map(|threads| server.shared.lock().stores = threads);
         // This wakes the event loop, which then polls the station for the stores.
         server.with(|_, _| {});
         started.map_err(|error| StartError::Io { kind: error.kind() })?;
@@ -226,8 +251,8 @@ impl StationServer {
         self.close();
     }
 
-    /// Stops listening, closes all links and waits up to 2 s for the sockets and the stores of kept
-    /// realms to close.
+    /// Stops listening, closes all links and waits up to 2 s for the sockets and the stores to
+    /// close.
     pub fn close(&self) {
         self.shared.close();
     }
@@ -238,12 +263,10 @@ impl StationServer {
     }
 }
 
-fn handle_store(shared: &Shared<Station>, message: StoreMessage) {
+fn serve_stores(shared: &Shared<Station>) {
     let state = &mut *shared.lock();
     let stores = &mut state.stores;
-    state
-        .driver
-        .with(|station, now| stores.handle(station, now, message));
+    state.driver.with(|station, now| stores.serve(station, now));
     shared.wake(state);
     if state.stores.is_closed() {
         shared.changed.notify_all();

@@ -25,10 +25,11 @@ impl Station {
     /// Publications that the station has already admitted are still delivered.
     ///
     /// # Errors
-    /// Those of [`AccessRules::check`]. The old rules then stay in force.
+    /// Those of [`AccessRules::check`], or the station could not have
+    /// [started](crate::StationConfig::listen_on) with these rules. The old rules then stay in force.
     pub fn set_rules(&mut self, now: Now, rules: AccessRules) -> Result<usize, ConfigError> {
         let now = self.advance_clock(now);
-        rules.check()?;
+        let rules = self.config.hosting().apply(rules)?;
         self.records.set_rules(now, rules);
         self.list_all_members(now);
         for link in self.links.ids() {

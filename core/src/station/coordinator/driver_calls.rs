@@ -11,7 +11,9 @@ use alloc::vec::Vec;
 use super::Station;
 use crate::station::config::StationConfig;
 use crate::station::logs::LogState;
-use crate::{NodeId, Now, RealmId};
+use crate::station::records::hosting::Reach;
+pub use crate::station::records::hosting::{NEEDS_ADMISSION, NEEDS_STORE};
+use crate::{ConfigError, NodeId, Now, RealmId};
 
 /// Makes a station start without its records. Handshakes then wait for [`finish_start`], so that
 /// nodes use other stations meanwhile, and no request is refused for lack of a record.
@@ -29,6 +31,17 @@ pub fn drill(mut config: StationConfig, is_drill: bool) -> StationConfig {
 /// Whether the run is a [`drill`].
 pub fn is_drill(config: &StationConfig) -> bool {
     config.is_drill
+}
+
+/// Whether other hosts can reach the station.
+pub fn is_exposed(config: &StationConfig) -> bool {
+    config.hosting().reach == Reach::OtherHosts
+}
+
+/// Every conflict between the station's rules and where it listens or what it stores. `build`
+/// returns only the first.
+pub fn hosting_faults(config: &StationConfig) -> impl Iterator<Item = ConfigError> + use<> {
+    config.hosting().faults(&config.records.rules)
 }
 
 /// Lets the waiting handshakes continue.

@@ -69,7 +69,8 @@ impl Admission {
 /// A filter, and the nodes that may use it.
 pub(super) type Permission = (String, Admission);
 
-/// Who may use a station's realms and topics. The default allows everything.
+/// Who may use a station's realms and topics. The default allows everything, so a station that
+/// [other hosts can reach](crate::StationConfig::listen_on) refuses it.
 ///
 /// A node must first be admitted to a realm. Once the realm has a permission for publishing or for
 /// subscribing, the node also needs one of those. Calls need only admission.
@@ -98,12 +99,16 @@ impl AccessRules {
         !self.realm_keys.is_empty()
     }
 
-    /// Makes each realm without a rule admit nobody. Returns false if there is no rule at all.
-    pub(in crate::station) fn close_other_realms(&mut self) -> bool {
+    /// Whether any rule says whom a realm admits.
+    pub(super) fn has_admission(&self) -> bool {
+        self.has_default || !self.realms.is_empty()
+    }
+
+    /// Makes each realm without a rule admit nobody.
+    pub(super) fn close_other_realms(&mut self) {
         if !self.has_default {
             self.other_realms = Admission::Nodes([].into());
         }
-        self.has_default || !self.realms.is_empty()
     }
 
     /// Sets the key that signs a realm's records. See [`crate::StationConfig::trust`].

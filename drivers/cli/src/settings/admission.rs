@@ -34,9 +34,9 @@ pub(crate) struct AdmissionSettings {
     pub(crate) permissions: PermissionSettings,
     #[command(flatten)]
     pub(crate) presence: PresenceSettings,
-    /// Whether a realm without a rule admits nobody. The station's `Deployment` decides that.
+    /// Whether other hosts can reach the station, so that a realm without a rule admits nobody.
     #[arg(skip)]
-    pub(super) is_closed_by_default: bool,
+    pub(crate) is_exposed: bool,
 }
 
 impl AdmissionSettings {
@@ -63,7 +63,7 @@ impl AdmissionSettings {
             admit: admit.unwrap_or_default(),
             permissions: PermissionSettings::read(section, context),
             presence: PresenceSettings::read(section, context),
-            is_closed_by_default: false,
+            is_exposed: false,
         }
     }
 
@@ -125,9 +125,6 @@ impl AdmissionSettings {
     /// The rules that cover whole realms.
     pub(super) fn realm_rules(&self) -> AccessRules {
         let mut rules = AccessRules::default();
-        if self.closes_other_realms() {
-            rules = rules.admit_by_default(Admission::Nodes([].into()));
-        }
         for (realm, key) in &self.trust {
             rules = rules.trust(*realm, *key);
         }
@@ -176,7 +173,7 @@ impl AdmissionSettings {
         self.permissions.filters().filter_map(move |(key, filter)| {
             let name = realm::name(None, filter);
             let admitted = self.admission(name);
-            let is_closed = admitted.map_or(self.is_closed_by_default, |who| *who == nobody);
+            let is_closed = admitted.map_or(self.is_exposed, |who| *who == nobody);
             is_closed.then(|| {
                 let why = format!(
                     "{filter:?} is a rule for the realm {name:?}, which admits nobody. start the filter with the name of your realm"
@@ -210,7 +207,7 @@ impl AdmissionSettings {
 
     /// Whether the realms without a rule admit nobody, although no setting says so.
     pub(crate) fn closes_other_realms(&self) -> bool {
-        self.is_closed_by_default && self.admit.iter().all(|(name, _)| name.is_some())
+        self.is_exposed && self.admit.iter().all(|(name, _)| name.is_some())
     }
 }
 

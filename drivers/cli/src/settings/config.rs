@@ -8,7 +8,7 @@ use std::path::Path;
 
 use tidings_common::files::NodeConfig;
 
-use super::deployment::Deployment;
+use super::deployment;
 use super::prepared;
 use super::readers::report_error;
 use super::station::StationPart;
@@ -130,7 +130,7 @@ fn check_start(station: &mut StationPart, context: &mut Context<'_>) {
     report_error(context, "station.peers", station.start_conflict());
     #[cfg(feature = "backbone")]
     report_error(context, "station.backbone", station.backbone.fault());
-    for (key, why) in Deployment::planned(station).apply(&mut station.admission) {
+    for (key, why) in deployment::check(station) {
         context.report(&format!("station.{key}"), why);
     }
 }

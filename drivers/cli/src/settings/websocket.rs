@@ -65,22 +65,24 @@ impl WebSocketSettings {
         &self,
         builder: StationServerBuilder,
     ) -> Result<StationServerBuilder, Failure> {
-        let Some(address) = self.address else {
-            return Ok(builder);
-        };
-        let listener = self.listener(address);
-        Ok(builder.websocket(listener.map_err(|error| Failure::usage(error.to_string()))?))
+        match self.listener() {
+            Ok(Some(listener)) => Ok(builder.websocket(listener)),
+            Ok(None) => Ok(builder),
+            Err(error) => Err(Failure::usage(error.to_string())),
+        }
     }
 
-    fn listener(&self, address: SocketAddr) -> Result<WebSocketListener, WebSocketError> {
-        let mut listener = WebSocketListener::new(address);
+    pub(super) fn listener(&self) -> Result<Option<WebSocketListener>, WebSocketError> {
+        let Some(mut listener) = self.address.map(WebSocketListener::new) else {
+            return Ok(None);
+        };
         for origin in &self.origins {
             listener = listener.origin(origin)?;
         }
         for proxy in &self.proxies {
             listener = listener.trusted_proxy(proxy)?;
         }
-        Ok(listener)
+        Ok(Some(listener))
     }
 
     /// Logs the address for pages. `HOST` replaces an unspecified IP address.

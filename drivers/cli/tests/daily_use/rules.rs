@@ -1,5 +1,6 @@
 //! A setting that cannot do what it says is refused.
 
+mod admission;
 mod deployment;
 mod permissions;
 

@@ -22,6 +22,7 @@ const PROBE: tidings::Duration = tidings::Duration::from_secs(1);
 pub(crate) fn station(listen: &str) {
     let settings = StationSettings::new(SecretKey::from_seed([0x53; 32]));
     let settings = settings.configure(|config| config.probe_every(PROBE));
+    let settings = settings.configure(|config| config.admit_by_default(tidings::Admission::Open));
     let settings = settings.listen(listen).expect("a good address");
     let station = StationServer::start(settings).expect("it starts");
     println!("--station {}", station.address());

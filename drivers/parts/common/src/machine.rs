@@ -70,7 +70,7 @@ pub trait Hosted: Machine {
     }
 
     /// Calls [`StoreThreads::poll`]. A client has no stores.
-    fn poll_stores(&mut self, _stores: &StoreThreads) {}
+    fn poll_stores(&mut self, _stores: &mut StoreThreads) {}
 }
 
 impl Hosted for Client {
@@ -140,7 +140,7 @@ impl Hosted for Station {
         self.peer_id(station)
     }
 
-    fn poll_stores(&mut self, stores: &StoreThreads) {
+    fn poll_stores(&mut self, stores: &mut StoreThreads) {
         stores.poll(self);
     }
 }

@@ -283,7 +283,8 @@ impl StationSettings {
     }
 
     /// Sets the listen address: `[tls://]HOST:PORT`, or on loopback `tcp://HOST:PORT`. Port 0
-    /// selects a free port.
+    /// selects a free port. Beyond loopback, the station needs a rule for
+    /// [admission](StationConfig::admit), and a realm without one admits nobody.
     ///
     /// # Errors
     /// The address is malformed, does not resolve, or uses plain TCP beyond loopback.
@@ -329,12 +330,10 @@ impl StationSettings {
     #[cfg(feature = "log-store")]
     pub fn keep(
         mut self,
-        mut store: tidings_store::LogStore,
+        store: tidings_store::LogStore,
         retention: tidings::store::Retention,
     ) -> Self {
-        self.config = self.config.keep(store.realm(), retention, store.contents());
-        self.config = self.config.keep_last(store.realm(), store.kept_values());
-        self.stores.insert(store);
+        self.config = self.stores.keep(self.config, store, retention);
         self
     }
 
@@ -380,7 +379,8 @@ impl StationSettings {
     pub fn build(self) -> Result<StationParts, StartError> {
         let listen = self.listen.ok_or(StartError::NotListening)?;
         let tls = listen.secure.then(|| self.tls()).transpose()?;
-        let config = self.config.allow_local(!listen.secure).build()?;
+        let config = self.config.listen_on(listen.socket.ip());
+        let config = config.allow_local(!listen.secure).build()?;
         let peers = PeerTable::new(listen.secure, self.peers)?;
         self.connection_limits.check()?;
         let links = config.limits().links;

@@ -5,8 +5,8 @@
 //! drivers re-export the stores that they can run.
 
 // `log_store` and `outbox_store` share the checksummed tables of `sqlite`, while `record_store`
-// uses redb. `store_threads` runs the logs beside a station. `data` backs up and checks a station's
-// folder, and asks a running station for its copies through `handover`.
+// uses redb. `store_threads` runs the stores beside a station. `data` backs up and checks a
+// station's folder, and asks a running station for its copies through `handover`.
 #[cfg(feature = "data")]
 pub mod data;
 #[cfg(any(feature = "log-store", feature = "store"))]
@@ -32,5 +32,4 @@ pub use log_store::{LogStore, LogStoreError};
 #[cfg(feature = "store")]
 pub use record_store::{RecordStore, RecordStoreError, RecordStoreHealth};
 pub use state_file::{StateFile, StateFileError, StateFileLock};
-#[doc(hidden)]
-pub use store_threads::{StoreMessage, StoreThreads, Stores};
+pub use store_threads::{StoreThreads, Stores};

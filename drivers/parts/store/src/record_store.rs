@@ -46,8 +46,9 @@ type Table = ReadOnlyTable<&'static RecordSlot, &'static [u8]>;
 
 /// The file `records.redb` in a station's data folder. Only one process can have it open.
 ///
-/// A driver calls [`configure`](Self::configure) once. It then passes each batch from
-/// `Station::poll_record_writes` to [`write`](Self::write).
+/// [`Stores`](crate::Stores) runs it on a thread. To run it yourself, call
+/// [`configure`](Self::configure) once, and pass each batch from `Station::poll_record_writes` to
+/// [`write`](Self::write).
 #[derive(Debug)]
 pub struct RecordStore {
     path: PathBuf,

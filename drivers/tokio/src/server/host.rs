@@ -1,13 +1,13 @@
 //! Adapts the core's `Station` (server) to the tokio driver's engine.
 //!
 //! The engine has the lock, the links and the timer, for nodes and stations alike. `StationHost`
-//! adds what only a station needs: it dials its peers in a mesh, gives each link a verifier for
-//! signatures, and offers changed membership records as a *chore* to the task that stores them.
+//! adds what only a station needs: it dials its peers in a mesh, and gives each link a verifier for
+//! signatures.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use tidings::{Action, LinkId, LinkVerifier, Now, RecordWrites, Station};
+use tidings::{Action, LinkId, LinkVerifier, Now, Station};
 use tidings_common::{Hosted, LinkTask, PeerTable};
 
 use super::verified::Verified;
@@ -19,10 +19,6 @@ pub(super) struct StationHost {
     pub(super) station: Station,
     pub(super) peers: PeerTable,
     pub(super) dialler: Dialler,
-    /// Whether the driver stores the records itself.
-    pub(super) stores_records: bool,
-    /// The changes that it has to store next.
-    pub(super) record_writes: Option<RecordWrites>,
 }
 
 impl Host for StationHost {
@@ -62,13 +58,6 @@ impl Host for StationHost {
         }
         *verifier = station.link_verifier(link.id()).map(Box::new);
         link.exchange(station, now, false)
-    }
-
-    fn has_chore(&mut self) -> bool {
-        if self.stores_records && self.record_writes.is_none() {
-            self.record_writes = self.station.poll_record_writes();
-        }
-        self.record_writes.is_some()
     }
 
     fn close(&mut self, now: Now, _: &mut AfterUnlock) {

@@ -79,6 +79,15 @@ impl WebSocketListener {
         Ok(self)
     }
 
+    /// Tells a station who can reach it through this listener.
+    #[doc(hidden)]
+    pub fn declare(&self, config: tidings::StationConfig) -> tidings::StationConfig {
+        match self.proxies.is_empty() {
+            true => config.listen_on(self.address.ip()),
+            false => config.behind_proxy(),
+        }
+    }
+
     pub(super) fn allows(&self, origin: &str) -> bool {
         canonical(origin).is_some_and(|origin| self.origins.contains(&origin))
     }

@@ -33,7 +33,8 @@ fn listener() -> WebSocketListener {
 async fn start(listener: WebSocketListener, per_address: usize) -> (StationServer, SocketAddr) {
     let mut limits = ConnectionLimits::default();
     (limits.handshakes_per_address, limits.bound_loopback) = (per_address, true);
-    let builder = station().websocket(listener).connection_limits(limits);
+    let builder = station().configure(|config| config.admit(realm(), tidings::Admission::Open));
+    let builder = builder.websocket(listener).connection_limits(limits);
     let station = builder.socket_buffers(32 * 1024).start().await.unwrap();
     let address = station.websocket_addr().unwrap();
     (station, address)
@@ -156,6 +157,16 @@ async fn an_unlisted_origin_and_an_overlong_request_are_refused() {
         assert_eq!(upgrade(address, &lines).await.0, Some(expected));
     }
     eventually(|| station.io().refused_connections == 3).await;
+}
+
+#[tokio::test]
+async fn a_listener_that_other_hosts_can_reach_needs_a_rule_for_admission() {
+    let everywhere = WebSocketListener::new(([0, 0, 0, 0], 0).into());
+    for exposed in [everywhere, listener().trusted_proxy("127.0.0.1").unwrap()] {
+        let error = station().websocket(exposed).start().await.unwrap_err();
+        assert!(error.to_string().contains("admit: must be set"), "{error}");
+    }
+    station().websocket(listener()).start().await.unwrap();
 }
 
 #[tokio::test]

@@ -13,7 +13,7 @@ use crate::commands::monitor::RenewalMetrics;
 use crate::settings::admission::AdmissionSettings;
 use crate::settings::backbone::{BackboneSettings, Host};
 use crate::settings::config::Config;
-use crate::settings::deployment::Deployment;
+use crate::settings::deployment;
 use crate::settings::keep::KeepSettings;
 use crate::settings::station::StationPart;
 use crate::settings::websocket::WebSocketSettings;
@@ -148,8 +148,7 @@ impl StationArgs {
             let checked = settings.admission.check_private(name);
             checked.map_err(|why| Failure::usage(format!("cannot serve realm {name:?}: {why}")))?;
         }
-        let deployment = Deployment::planned(&settings).for_drill(self.alone);
-        match deployment.apply(&mut settings.admission).into_iter().next() {
+        match deployment::check(&mut settings).into_iter().next() {
             Some((_, why)) => Err(Failure::usage(why)),
             None => Ok(settings),
         }

@@ -6,13 +6,13 @@
 //! setting causes a warning that it needs a restart.
 
 use serde_json::json;
-use tidings::{AccessRules, NodeId};
+use tidings::NodeId;
 use tidings_common::PeerAddress;
 use tidings_tokio::StationServer;
 use tracing::Level;
 
 use super::StationArgs;
-use crate::settings::deployment::Deployment;
+use crate::settings::deployment;
 use crate::settings::restart;
 use crate::settings::station::StationPart;
 use crate::startup::station::{NO_MESH_KEY, warn_of_rules};
@@ -45,20 +45,18 @@ impl Reloader {
 
     fn apply(&self, station: &StationServer, settings: &mut StationPart) -> Result<(), Failure> {
         // The station keeps its listeners and its stores, whatever the file now says about them.
-        let running = Deployment::running(station.local_addr(), &self.initial);
-        let mistakes = running
-            .for_drill(self.args.alone)
-            .apply(&mut settings.admission);
-        if let Some((_, why)) = mistakes.first() {
-            return Err(Failure::usage(format!(
-                "{why}. a new address or data folder needs a restart"
-            )));
-        }
-        let rules = settings.admission.rules();
-        let peers = self.check(station, &settings.peers, &rules)?;
+        settings.admission.is_exposed = self.initial.admission.is_exposed;
+        let peers = self.check(station, &settings.peers)?;
         let withdrawn = (self.args.access)
             .reload(&station.handle(), &settings.admission)
-            .map_err(|error| Failure::usage(error.to_string()))?;
+            .map_err(|error| {
+                Failure::usage(match deployment::mistake(&error) {
+                    Some((_, why)) => {
+                        format!("{why}. a new address or data folder needs a restart")
+                    }
+                    None => error.to_string(),
+                })
+            })?;
         let (added, removed) = replace_peers(station, &peers);
         warn_of_rules(settings);
         let keys = restart::changed_keys(&self.initial, settings);
@@ -77,13 +75,11 @@ impl Reloader {
         Ok(())
     }
 
-    /// Checks that the station could have started with these peers and rules. Returns the peers
-    /// other than itself.
+    /// Checks that the station could have started with these peers. Returns those other than itself.
     fn check<'a>(
         &self,
         station: &StationServer,
         addresses: &'a [String],
-        rules: &AccessRules,
     ) -> Result<Vec<(NodeId, &'a str)>, Failure> {
         let refuse = |why: &dyn std::fmt::Display| Failure::usage(why.to_string());
         if !addresses.is_empty() && self.initial.backbone.is_requested() {
@@ -101,7 +97,7 @@ impl Reloader {
         }
         let listen = station.address().replace(&format!("{}@", station.id()), "");
         let others = peers.iter().map(|(_, address)| *address);
-        let tried = self.initial.try_start(&listen, others, rules.clone());
+        let tried = self.initial.try_peers(&listen, others);
         tried.map(|()| peers).map_err(Failure::usage)
     }
 }

@@ -1,6 +1,6 @@
-use tidings::station_endpoint::{StationEndpoint, Step, Store};
+use tidings::station_endpoint::{StationEndpoint, Step};
 use tidings_common::Clock;
-use tidings_store::{LogStore, RecordStore};
+use tidings_store::StoreThreads;
 
 use crate::Result;
 use crate::sockets::{Event, Sockets};
@@ -9,8 +9,7 @@ pub(crate) fn run(
     mut station: StationEndpoint,
     clock: Clock,
     mut sockets: Sockets,
-    mut log: LogStore,
-    mut records: RecordStore,
+    stores: &mut StoreThreads,
 ) -> Result<()> {
     let mut buffer = vec![0; 65_536];
     loop {
@@ -37,18 +36,11 @@ pub(crate) fn run(
                         Event::Stop => station.finish(clock.now()),
                     }
                 }
+                stores.answer(&mut station, clock.now());
             }
             Step::Shutdown(id) => sockets.shut_down(id),
             Step::Close(id) => sockets.close(id),
-            // The stores block this loop. A busy station gives each of them a thread.
-            Step::Store(Store::Log(realm, request)) => {
-                let event = log.handle(request);
-                station.log_answered(clock.now(), realm, event);
-            }
-            Step::Store(Store::Records(writes)) => {
-                let is_stored = records.write(&writes).is_ok();
-                station.records_stored(clock.now(), is_stored);
-            }
+            Step::Store(request) => stores.request(request),
             Step::Report(report) => eprintln!("{report}"),
             Step::Finished => return Ok(()),
             _ => {} // This station has no peers to dial, and no backbone.

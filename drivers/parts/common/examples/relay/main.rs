@@ -24,7 +24,7 @@ use tidings::station_endpoint::Settings;
 use tidings::{AccessRules, Admission, RealmId, StationEndpoint};
 use tidings_common::files::load_key;
 use tidings_common::{Clock, generate_seeds};
-use tidings_store::{LogStore, RecordStore};
+use tidings_store::{LogStore, RecordStore, Stores};
 
 use crate::sockets::Sockets;
 
@@ -47,11 +47,12 @@ fn main() -> Result<()> {
     };
 
     let key = load_key(folder.join("station.key"))?;
-    let mut records = RecordStore::open(&folder.join("data"))?;
-    let mut log = LogStore::open(&folder.join("data"), realm)?;
+    let records = RecordStore::open(&folder.join("data"))?;
+    let log = LogStore::open(&folder.join("data"), realm)?;
+    let (mut stores, retention) = (Stores::default(), log.contents().default_retention());
     let settings = Settings::new(key).configure(|config| {
-        let config = config.keep(realm, log.contents().default_retention(), log.contents());
-        records.configure(config.keep_last(realm, log.kept_values()).rules(rules))
+        let config = stores.keep(config.rules(rules), log, retention);
+        stores.keep_records(config, records)
     });
 
     let (clock, (_, entropy)) = (Clock::start(), generate_seeds()?);
@@ -62,5 +63,10 @@ fn main() -> Result<()> {
         station.station().id(),
         listener.local_addr()?
     );
-    driver::run(station, clock, Sockets::new(listener)?, log, records)
+    let sockets = Sockets::new(listener)?;
+    let waker = sockets.waker();
+    let mut stores = stores.start(move || drop(waker.wake()))?;
+    let result = driver::run(station, clock, sockets, &mut stores);
+    stores.close();
+    result
 }

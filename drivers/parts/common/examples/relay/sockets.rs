@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 use mio::net::{TcpListener, TcpStream};
@@ -15,7 +16,7 @@ use tidings::station_endpoint::{ConnectionId, Interest};
 
 /// The tokens of the connections are their ids, which start at 1.
 const LISTENER: Token = Token(0);
-const STOP: Token = Token(usize::MAX);
+const WAKER: Token = Token(usize::MAX);
 const ACCEPTS_PER_TURN: usize = 16;
 /// The pause after a failed accept, such as for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -35,16 +36,22 @@ pub(crate) struct Sockets {
     accept_in: Option<Duration>,
     streams: BTreeMap<ConnectionId, (TcpStream, Interest)>,
     readable: BTreeSet<ConnectionId>,
-    _stop: Arc<Waker>,
+    waker: Arc<Waker>,
+    /// Gets a message when somebody presses Enter.
+    stop: Receiver<()>,
 }
 
 impl Sockets {
     pub(crate) fn new(mut listener: TcpListener) -> io::Result<Self> {
         let poll = Poll::new()?;
         (poll.registry()).register(&mut listener, LISTENER, mio::Interest::READABLE)?;
-        let stop = Arc::new(Waker::new(poll.registry(), STOP)?);
-        let waker = Arc::clone(&stop);
-        std::thread::spawn(move || io::stdin().lines().next().map(|_| waker.wake()));
+        let waker = Arc::new(Waker::new(poll.registry(), WAKER)?);
+        let ((stopper, stop), wakes) = (mpsc::channel(), Arc::clone(&waker));
+        std::thread::spawn(move || {
+            io::stdin().lines().next()?.ok()?;
+            stopper.send(()).ok()?;
+            wakes.wake().ok()
+        });
         Ok(Self {
             poll,
             events: Events::with_capacity(256),
@@ -52,8 +59,14 @@ impl Sockets {
             accept_in: None,
             streams: BTreeMap::new(),
             readable: BTreeSet::new(),
-            _stop: stop,
+            waker,
+            stop,
         })
+    }
+
+    /// Lets another thread end a `wait`.
+    pub(crate) fn waker(&self) -> Arc<Waker> {
+        Arc::clone(&self.waker)
     }
 
     pub(crate) fn wait(&mut self, timeout: Duration) -> io::Result<Vec<Event>> {
@@ -70,7 +83,7 @@ impl Sockets {
             let id = ConnectionId(event.token().0 as u64);
             match (event.token(), self.streams.get(&id)) {
                 (LISTENER, _) => self.accept_in = Some(Duration::ZERO),
-                (STOP, _) => found.push(Event::Stop),
+                (WAKER, _) => found.extend(self.stop.try_recv().map(|()| Event::Stop)),
                 (_, Some((_, interest))) => {
                     self.readable.extend(interest.read.then_some(id));
                     found.extend(interest.write.then_some(Event::Writable(id)));
