@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
+use std::fmt;
 use std::io::{self, ErrorKind, Read};
 
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
@@ -23,7 +24,6 @@ pub(crate) fn decode(bytes: &[u8]) -> (Cow<'_, str>, bool) {
 ///
 /// `encoding_rs_io` does not fit here. It waits for a third byte, which would hold back a first
 /// line of one digit, and it replaces malformed UTF-16 in silence.
-#[derive(Debug)]
 pub struct Reader<R> {
     input: R,
     state: State,
@@ -31,7 +31,13 @@ pub struct Reader<R> {
     ready: VecDeque<u8>,
 }
 
-#[derive(Debug)]
+// The oldest `encoding_rs` that we allow has no `Debug` for its decoder.
+impl<R> fmt::Debug for Reader<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reader").finish_non_exhaustive()
+    }
+}
+
 enum State {
     /// The bytes so far, which may be a part of a mark.
     Start(Vec<u8>),
