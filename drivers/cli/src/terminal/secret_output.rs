@@ -22,7 +22,7 @@ pub(crate) fn make_private() -> Result<(), Failure> {
     };
     restrict().map_err(|error: io::Error| {
         Failure::usage(format!(
-            "cannot make the file of standard output private, and it would hold a secret key: {error}. redirect to a new file of your own"
+            "cannot make the file of standard output private, and it would hold a secret key: {error}. if another user owns it, as with sudo -u, run chmod 600 on it as that user, and repeat the command"
         ))
     })
 }

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use super::realm;
-use crate::daily_use::site::Site;
+use super::{realm, up};
+use crate::daily_use::site::{Site, is_available};
 
 #[test]
 #[ignore = "slow"]
@@ -100,4 +100,36 @@ fn a_redirected_invitation_is_private_and_a_damaged_one_is_not_quoted() {
         assert!(shown.contains(cause), "{shown}");
         assert!(!shown.contains(&key[..16]), "{shown}");
     }
+}
+
+#[test]
+fn the_advice_for_another_users_output_file_works() {
+    const AS_SERVICE: &str = "setpriv --reuid 61234 --regid 61234 --clear-groups";
+    if !is_available(&format!("{AS_SERVICE} true")) {
+        return;
+    }
+    // The service must be able to reach the binary and its folder, wherever the checkout is.
+    let (public, mut site) = (tempfile::tempdir().unwrap(), Site::new());
+    site.folder = public.path().to_owned();
+    up(&site, "").stops("-TERM", 0);
+    let prepare = r#"cp "$T" tidings && chmod 755 . tidings && chown -R 61234:61234 team"#;
+    site.start_script(prepare).exits(0);
+    let service = site.shell(&format!("{AS_SERVICE} ./tidings up team"));
+    let _service = service.awaits("invite team");
+    let grants = || {
+        site.start("record list team/org.key --grants")
+            .exits(0)
+            .out()
+    };
+    let before = grants();
+
+    let line = format!("umask 022; {AS_SERVICE} ./tidings invite team x --json >x.json");
+    site.start_script(&line)
+        .exits(2)
+        .logged("run chmod 600 on it");
+    assert_eq!((site.read("x.json"), grants()), (String::new(), before));
+    site.chmod("x.json", 0o600);
+    site.start_script(&line).exits(0);
+    site.start("pub demo/acme/news -m hi --config x.json")
+        .exits(0);
 }
