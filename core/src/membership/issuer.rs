@@ -24,6 +24,7 @@ mod extension;
 mod issued;
 #[cfg(any(feature = "__sim", feature = "testbed"))]
 pub mod memory;
+mod names;
 mod order;
 mod renewal;
 mod schedule;
@@ -35,11 +36,13 @@ mod terms;
 mod tests;
 mod versions;
 
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
 pub use self::extension::Extension;
 pub use self::issued::{Issued, Listed, Standing, member, merge};
+pub use self::names::Names;
 pub use self::order::{Delivery, Order, Pending, Report};
 pub use self::renewal::{Part, Renewal, Renewed, RenewedTerms, horizon};
 pub use self::schedule::Schedule;
@@ -70,6 +73,12 @@ pub trait List {
     /// Returns the entries about these subjects.
     fn about(&self, subjects: &[Subject]) -> Result<Listed, Self::Error>;
 
+    /// Returns the terms that have one of these names, which are in ascending order.
+    fn named(&self, names: &[&str]) -> Result<Vec<Record>, Self::Error> {
+        let named = self.select(|it| it.has_name_among(names))?;
+        Ok(named.into_values().map(|it| it.record).collect())
+    }
+
     /// Merges the changes. It may also remove any entry that `has_ended`.
     fn save(
         &self,
@@ -96,6 +105,12 @@ pub enum Refusal {
     Life(Subject),
     /// The node's key was revoked as stolen.
     Stolen(NodeId),
+    /// The node has this name, and the order gives it another or none.
+    Renamed(NodeId, String),
+    /// This member already has the name that the order gives.
+    NameTaken(NodeId, String),
+    /// This former member would return under its name, which another member has now.
+    NamePassedOn(NodeId, String),
     /// The record could not be signed.
     Unsigned(RecordError),
 }

@@ -35,6 +35,10 @@ pub struct RefusedRequest {
     pub clock_offset_ms: Option<i64>,
     /// The name in the node's pass, if it has one. Escape it before printing.
     pub pass_name: Option<String>,
+    /// If the reason is `not_permitted` and several members have the node's name: that name, and up
+    /// to four of those members. No rule by name allows any of them. Escape the name before
+    /// printing.
+    pub namesakes: Option<(String, Vec<NodeId>)>,
 }
 
 #[derive(Debug)]
@@ -53,6 +57,8 @@ pub(super) struct Reports {
     deadline: Option<Instant>,
     /// The topic of the request that is being refused.
     topic: Option<String>,
+    /// The name that the sender of that request shares, and its holders.
+    pub(super) namesakes: Option<(String, Vec<NodeId>)>,
     /// The request behind the latest occurrence of a code.
     latest: BTreeMap<DiagnosticCode, RefusedRequest>,
     /// The request behind the last report of a code.
@@ -115,6 +121,7 @@ impl Reports {
             topic,
             clock_offset_ms: None,
             pass_name: pass_name.map(String::from),
+            namesakes: self.namesakes.take(),
         };
         self.record_request(now, code, reason, request);
     }

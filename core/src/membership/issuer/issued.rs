@@ -60,6 +60,12 @@ impl Issued {
         self.lasts(now) && (self.renew || member(&self.record) != node)
     }
 
+    /// Whether this is a term with one of the names, which are in ascending order.
+    pub fn has_name_among(&self, names: &[&str]) -> bool {
+        let name = self.record.term().and_then(|term| term.name.as_deref());
+        name.is_some_and(|name| names.binary_search(&name).is_ok())
+    }
+
     /// Whether only the operator may extend the record, because the stations may have forgotten a
     /// tombstone for it.
     pub fn is_too_old(&self, now: WallMs) -> bool {

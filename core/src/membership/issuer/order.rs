@@ -33,6 +33,9 @@ pub struct Order {
     /// Whether the renewal repeats the tombstones of all but guests. An older copy of the list
     /// could otherwise restore a member once the stations have forgotten its tombstone.
     pub renews_tombstones: bool,
+    /// Whether a member's name may be given again. The test bed thus plays an issuer that has lost
+    /// that member in a restore.
+    pub allows_namesakes: bool,
     /// When the records enter the list. Tombstones always do so at once.
     pub delivery: Delivery,
 }
@@ -84,6 +87,9 @@ impl<'a, L: List> Issuer<'a, L> {
     /// Signs the records of an order, and lists those that must not wait for a station.
     pub fn order(self, now: WallMs, order: Order) -> Result<Pending<'a, L, L::Error>, L::Error> {
         let is_theft = order.notes.stolen_at.is_some();
+        if !order.allows_namesakes {
+            self.check_names(now, &order.notes)?;
+        }
         let terms = TermChange::new(self, &order.statements, order.notes)?;
         let subjects = Vec::from_iter(order.statements.iter().map(Statement::subject));
         let listed = self.records.about(&subjects)?;
@@ -129,6 +135,21 @@ impl<'a, L: List> Issuer<'a, L> {
             self.records.check()?;
         }
         Ok(pending)
+    }
+
+    /// Fails if the lists show that a node cannot have the name that the notes give it.
+    fn check_names(self, now: WallMs, notes: &TermNotes) -> Result<(), L::Error> {
+        if notes.names.is_empty() {
+            return Ok(());
+        }
+        let (nodes, given): (Vec<_>, Vec<_>) = (notes.names.iter())
+            .map(|(node, name)| (*node, name.as_str()))
+            .unzip();
+        let mut names = self.names(now, &given, &nodes, &[])?;
+        for (node, name) in nodes.into_iter().zip(given) {
+            names.invite(Some(node), Some(name))?;
+        }
+        Ok(())
     }
 
     /// The order that keeps one of the realm's own services endorsed, if the renewal alone would
@@ -181,7 +202,7 @@ impl<'a, L: List<Error = E>, E: From<Refusal> + 'a> Pending<'a, L, E> {
     }
 
     /// Sends the records and then their terms. It fails if a station knows that an admitted key was
-    /// stolen.
+    /// stolen, or has another name.
     pub fn send(mut self, now: WallMs) -> Job<'a, Report<E>, L> {
         if self.revokes() {
             return self.submit(now);

@@ -23,7 +23,7 @@ use crate::{NodeId, WallMs};
 /// What terms say beyond their nodes' records.
 #[derive(Clone, Debug, Default)]
 pub struct TermNotes {
-    /// The names of the nodes. A node whose term already has a name keeps that one.
+    /// The names of the nodes. An order fails if it would rename a node, or give a member's name.
     pub names: BTreeMap<NodeId, String>,
     /// When the revoked keys were stolen.
     pub stolen_at: Option<WallMs>,
@@ -84,14 +84,20 @@ impl<'a, L: List<Error = E>, E: From<Refusal> + 'a> TermChange<'a, L, E> {
         self.before.keys().map(key).collect()
     }
 
-    /// Merges the stations' terms before an admission, and fails if they know a key to be stolen.
-    /// The renewal makes up for a failed lookup.
+    /// Merges the stations' terms before an admission, and fails if they know a key to be stolen or
+    /// to have another name. The renewal makes up for a failed lookup.
     pub(super) fn check_admissions(&mut self, found: Vec<Found>) -> Result<(), Refusal> {
         for (draft, found) in self.before.values_mut().zip(found) {
             for held in found.iter().flatten().filter_map(TermDraft::of) {
                 draft.merge(&held);
             }
             refuse_stolen(draft)?;
+            let given = self.notes.names.get(&draft.term.node);
+            let terms = found.iter().flatten().filter_map(Record::term);
+            let mut kept = terms.filter_map(|term| term.name.as_ref());
+            if let Some(kept) = kept.find(|kept| given.is_some_and(|given| given != *kept)) {
+                return Err(Refusal::Renamed(draft.term.node, kept.clone()));
+            }
         }
         Ok(())
     }

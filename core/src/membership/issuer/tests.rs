@@ -330,9 +330,17 @@ fn an_extension_yields_to_a_later_invitation_as_a_guest() {
 #[test]
 fn a_key_keeps_its_first_name() {
     let (mut site, host) = start();
-    for order in [named(ANN, "ann"), revoke(ANN), named(ANN, "ben")] {
+    for order in [named(ANN, "ann"), revoke(ANN)] {
         site.order(&host, order).unwrap();
     }
+    for host in [&host, &Host::new()] {
+        let refusal = Refusal::Renamed(ANN, "ann".into());
+        assert_eq!(
+            site.order(host, named(ANN, "ben")).err(),
+            Some(refusal.into())
+        );
+    }
+    assert!(!site.admits(ANN));
     site.wait(DAY);
     let (old, delivery) = (Host::new(), Delivery::Offline);
     old.issuer()
@@ -346,6 +354,41 @@ fn a_key_keeps_its_first_name() {
         .unwrap();
     site.round(&old);
     assert_eq!(site.term(ANN).name.as_deref(), Some("ann"));
+}
+
+#[test]
+fn a_name_belongs_to_one_member_at_a_time() {
+    let (mut site, host) = start();
+    site.order(&host, named(ANN, "desk")).unwrap();
+    let taken = Refusal::NameTaken(ANN, "desk".into());
+    assert_eq!(
+        site.order(&host, named(BOB, "desk")).err(),
+        Some(taken.into())
+    );
+    for order in [revoke(ANN), named(BOB, "desk")] {
+        site.order(&host, order).unwrap();
+    }
+    let passed_on = Refusal::NamePassedOn(ANN, "desk".into());
+    assert_eq!(
+        site.order(&host, named(ANN, "desk")).err(),
+        Some(passed_on.into())
+    );
+}
+
+#[test]
+fn the_newest_record_decides_who_has_a_name() {
+    let (mut site, host) = start();
+    site.order(&host, named(ANN, "desk")).unwrap();
+    let (old, issuer) = (host.backup(), host.issuer());
+    let before = site.run(issuer.look_up(&[ANN, BOB])).unwrap();
+    for order in [revoke(ANN), named(BOB, "desk")] {
+        site.order(&host, order).unwrap();
+    }
+    let after = site.run(issuer.look_up(&[ANN, BOB])).unwrap();
+    for (host, held) in [(&old, after), (&host, before)] {
+        let names = host.issuer().names(site.now, &["desk"], &[], &held);
+        assert_eq!(names.unwrap().holders("desk"), [BOB]);
+    }
 }
 
 #[test]

@@ -13,7 +13,7 @@ use core::net::SocketAddr;
 
 use super::Station;
 use crate::base::time::Now;
-use crate::code::{CloseReason, DiagnosticCode};
+use crate::code::{CloseReason, DiagnosticCode, PublishRefusal};
 use crate::link::connection::Ending;
 use crate::station::reports::RefusedRequest;
 use crate::wire::SKEW_MS;
@@ -64,6 +64,10 @@ impl Station {
             self.presence.handle_refusal(now.mono, node, reason);
         }
         let pass_name = self.records.named_holder(link).map(|(_, name)| name);
+        let unpermitted = sender
+            .0
+            .filter(|_| reason == PublishRefusal::NotPermitted.text());
+        self.reports.namesakes = unpermitted.and_then(|node| self.records.namesakes(now, node));
         self.reports
             .record_refusal(now, code, reason, sender, pass_name);
     }
@@ -89,6 +93,7 @@ impl Station {
                 topic: None,
                 clock_offset_ms: Some(offset),
                 pass_name: self.pass_name(link).map(Into::into),
+                namesakes: None,
             };
             self.reports
                 .record_request(now, DiagnosticCode::NodeClock, "wrong_clock", request);

@@ -6,6 +6,7 @@
 //! *distributors*, which hand out encryption keys. Every member depends on them, so a station
 //! reserves room for their records and their links.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::Records;
@@ -14,6 +15,9 @@ use crate::link::Peer;
 use crate::record::{self, Record, RecordSlot, Statement, Subject, Term};
 use crate::wire::SKEW_MS;
 use crate::{Instant, KeyId, LinkId, NodeId, Now, RealmId};
+
+/// The most members that a report lists under one name.
+const MAX_NAMESAKES: usize = 4;
 
 impl Records {
     /// Whether a node has the key of a trusted realm, of an organisation in it or of a distributor.
@@ -111,6 +115,20 @@ impl Records {
 
     pub(in crate::station) fn name_of(&self, realm: RealmId, node: NodeId) -> Option<&str> {
         self.term_of(realm, node)?.name.as_deref()
+    }
+
+    /// A member's name and the members that have it, if those are several.
+    pub(in crate::station) fn namesakes(
+        &self,
+        now: Now,
+        node: NodeId,
+    ) -> Option<(String, Vec<NodeId>)> {
+        self.access.realm_keys().find_map(|(realm, realm_key)| {
+            let name = self.name_of(realm, node)?;
+            let terms = self.table.named(now.wall, realm, realm_key, name);
+            let nodes = Vec::from_iter(terms.map(|(_, term)| term.node).take(MAX_NAMESAKES));
+            (nodes.len() > 1).then(|| (name.into(), nodes))
+        })
     }
 
     /// The nodes that may lose a right to read under their name when the records of `node` change:

@@ -155,6 +155,7 @@ impl Realm {
         let node = network.id(member);
         let mut order = Order {
             statements: vec![Statement::Member { node }],
+            allows_namesakes: true,
             delivery: Delivery::SaveFirst,
             ..Order::default()
         };

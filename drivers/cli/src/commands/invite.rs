@@ -174,11 +174,13 @@ pub(crate) async fn run(args: InviteArgs) -> Result<Exit, Failure> {
         if args.untrusted {
             return untrusted::invite(&member, other);
         }
+        member.check_name(None).await?;
         return host::invite(&member, operator.stations, args.host.as_deref(), other).await;
     }
     let host = args.host.as_deref();
     let addresses = Addresses::of(&member.folder, operator.stations, host, args.json)?;
     member.check_vacant(args.id)?;
+    member.check_name(args.id).await?;
     if is_inviter {
         log(
             "an inviter is a full member, and --inviter limits only its passes. its own key can read and publish on every topic, unless the station's may_subscribe and may_publish restrict it",

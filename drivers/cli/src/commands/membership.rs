@@ -16,6 +16,7 @@ pub(crate) mod list;
 mod meter;
 mod renew;
 mod stations;
+mod survey;
 mod terms;
 
 use std::time::Duration;
@@ -32,11 +33,13 @@ pub(crate) use self::issuer::Issuer;
 pub(crate) use self::lapses::{Grants, Lapses};
 pub(crate) use self::meter::Meter;
 pub(crate) use self::renew::{Renewal, Surroundings};
+pub(crate) use self::survey::survey;
 pub(crate) use self::terms::Terms;
 use crate::files::signedfile;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::stderr::log;
+use crate::values::names::shown;
 
 /// Runs `tidings realm`.
 pub(crate) async fn realm(command: RealmCommand) -> Result<Exit, Failure> {
@@ -54,7 +57,7 @@ pub(crate) async fn realm(command: RealmCommand) -> Result<Exit, Failure> {
                 Statement::Member { node } => Some(*node),
                 _ => None,
             });
-            Terms::new(&issuer).check_returning(&Vec::from_iter(nodes), &[])?;
+            check_readmissions(&issuer, &Vec::from_iter(nodes), &delivery).await?;
             issue::run(&issuer, who, life, delivery).await
         }
         RealmCommand::Revoke {
@@ -81,6 +84,27 @@ pub(crate) async fn realm(command: RealmCommand) -> Result<Exit, Failure> {
             print_grant(&issuer, Capability::Subscribe { prefix: &prefix }, &grant)
         }
     }
+}
+
+/// Fails if a former member's name has passed to another key, and otherwise says that it regains
+/// that name.
+async fn check_readmissions(
+    issuer: &Issuer,
+    nodes: &[NodeId],
+    delivery: &DeliveryArgs,
+) -> Result<(), Failure> {
+    let mut names = survey(issuer, delivery, &[], nodes).await?;
+    let mut regained = Vec::new();
+    for &node in nodes {
+        regained.extend(names.readmit(node)?.map(|name| (node, name)));
+    }
+    for (node, name) in regained {
+        log(format_args!(
+            "warning: {node} returns as {}, with the rights of that name",
+            shown(&name)
+        ));
+    }
+    Ok(())
 }
 
 /// Runs `tidings org`.

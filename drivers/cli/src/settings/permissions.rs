@@ -87,23 +87,6 @@ impl PermissionSettings {
             .collect()
     }
 
-    /// The filters that the permissions for `own` give to the member with this name.
-    pub(crate) fn own_filters(&self, name: &str) -> Vec<String> {
-        let mut filters = Vec::new();
-        for (filter, who) in self.may_publish.iter().chain(&self.may_subscribe) {
-            let mut segments = Vec::from_iter(filter.split('/'));
-            if *who == Admission::Own
-                && let Some(wildcard) = segments.iter_mut().find(|segment| **segment == "*")
-            {
-                *wildcard = name;
-                filters.push(segments.join("/"));
-            }
-        }
-        filters.sort();
-        filters.dedup();
-        filters
-    }
-
     /// Whether the rules let every admitted node publish on some topic of a filter.
     pub(crate) fn lets_all_publish(&self, filter: &str) -> bool {
         let is_for_all = |(rule, who): &Permission| {

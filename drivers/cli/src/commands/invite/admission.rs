@@ -14,11 +14,9 @@ use tidings_store::{StateFile, StateFileError, StateFileLock};
 
 use crate::commands::membership::{self, DeliveryArgs, Issuer, TermNotes};
 use crate::commands::up::folder::{Folder, unwritable};
-use crate::settings::config::Config;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
 use crate::terminal::stderr::log;
-use crate::values::names::shown;
 
 /// How long to wait for another command that invites the same name.
 pub(super) const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,39 +44,13 @@ pub(super) async fn admit(
 ) -> Result<Exit, Failure> {
     let members = Vec::from_iter(nodes.iter().map(|&node| Statement::Member { node }));
     let delivery = delivery.noting(notes.clone());
-    let exit = match membership::send(issuer, members.clone(), life, delivery).await {
+    match membership::send(issuer, members.clone(), life, delivery).await {
         Err(failure) if failure.exit == Exit::NoStation => {
-            membership::save(issuer, members, life, notes.clone())?;
-            postpone(folder)
+            membership::save(issuer, members, life, notes)?;
+            Ok(postpone(folder))
         }
-        other => other?,
-    };
-    // The admission has reported a list that cannot be read.
-    for draft in issuer.rules().drafts(nodes).unwrap_or_default() {
-        let names = (draft.term.name.as_ref()).zip(notes.names.get(&draft.term.node));
-        if let Some((kept, new)) = names.filter(|(kept, new)| kept != new) {
-            warn_of_kept_name(folder, &shown(kept), &shown(new));
-        }
+        other => other,
     }
-    Ok(exit)
-}
-
-/// Says that a key keeps its first name, and which topics the folder's station therefore gives it.
-fn warn_of_kept_name(folder: &Folder, kept: &str, new: &str) {
-    let rules = Config::load(&folder.station_file()).map(|it| it.station.admission.permissions);
-    let topics = rules
-        .map(|rules| rules.own_filters(kept))
-        .unwrap_or_default();
-    let own = match topics.is_empty() {
-        true => String::new(),
-        false => format!(
-            " own gives it {}, and no topics of {new}.",
-            topics.join(", ")
-        ),
-    };
-    log(format_args!(
-        "warning: this key stays {kept} to its readers, because its earlier facts have that name.{own} to have it appear as {new}, revoke {new} and invite a new key"
-    ));
 }
 
 /// Logs that an admission waits for a station, which is no failure.

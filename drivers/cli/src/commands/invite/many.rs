@@ -73,9 +73,7 @@ impl Invitations<'_> {
                 Err(why) => return Err(names::bad_line(file, line.number, why)),
             }
         }
-        let names = Vec::from_iter(new.iter().map(|(line, _)| (line.name.as_str(), line.id)));
-        let nodes = Vec::from_iter(new.iter().filter_map(|(line, _)| line.id));
-        Terms::new(&self.realm.issuer).check_returning(&nodes, &names)?;
+        self.check_names(file, &new).await?;
 
         let (invited, skipped) = (count(new.len() as u64), count(present.len() as u64));
         let exit = self.invite(&new).await?.max(self.resend(present).await?);
@@ -154,6 +152,23 @@ impl Invitations<'_> {
         }
         home::check_free(&line.name).map_err(Failure::usage)?;
         Ok(State::New)
+    }
+
+    /// Fails if a new member cannot have its name, also by what only the stations know.
+    async fn check_names(&self, file: &Path, new: &[(Line, State)]) -> Result<(), Failure> {
+        let node = |(line, state): &(Line, State)| match state {
+            State::Written(node) => Some(*node),
+            _ => line.id,
+        };
+        let wanted = Vec::from_iter(new.iter().map(|(line, _)| line.name.as_str()));
+        let nodes = Vec::from_iter(new.iter().filter_map(node));
+        let (issuer, delivery) = (&self.realm.issuer, self.delivery());
+        let mut known = membership::survey(issuer, &delivery, &wanted, &nodes).await?;
+        for entry @ (line, _) in new {
+            let checked = known.invite(node(entry), Some(&line.name));
+            checked.map_err(|why| names::bad_line(file, line.number, Failure::from(why)))?;
+        }
+        Ok(())
     }
 
     /// Whether one of a name's former holders was revoked. An old list must not give it a new key.

@@ -79,7 +79,8 @@ impl Member {
         lock.transpose()
     }
 
-    /// Fails if the name or the node is taken. A guest may be invited again under its own id.
+    /// Fails if the folder lists the name or the node as a member's. A guest may be invited again
+    /// under its own id.
     pub(super) fn check_vacant(&self, id: Option<NodeId>) -> Result<(), Failure> {
         // A run with `--names` that starts later finds the lock of this name.
         if self.id_file.is_some() {
@@ -98,11 +99,16 @@ impl Member {
         if is_taken(id)? {
             return Err(self.refuse("invite", "that node is already a member. check the --id"));
         }
-        if let Some(node) = id {
-            self.realm.issuer.rules().check_admissible(node)?;
-            Terms::new(&self.realm.issuer).check_returning(&[node], &[])?;
-        }
         Ok(())
+    }
+
+    /// Fails if the node cannot have this name, also by what only the stations know.
+    pub(super) async fn check_name(&self, id: Option<NodeId>) -> Result<(), Failure> {
+        let name = self.id_file.is_some().then_some(self.name.as_str());
+        let (issuer, delivery) = (&self.realm.issuer, self.delivery());
+        let mut names =
+            membership::survey(issuer, &delivery, name.as_slice(), id.as_slice()).await?;
+        Ok(names.invite(id, name)?)
     }
 
     pub(super) async fn print_invitation(
@@ -111,6 +117,9 @@ impl Member {
         addresses: Addresses,
         life: Option<Duration>,
     ) -> Result<Exit, Failure> {
+        if id.is_none() {
+            secret_output::make_private()?;
+        }
         let seed = keyfile::random_seed()?;
         let node = id.unwrap_or_else(|| SecretKey::from_seed(*seed).node_id());
         let mut invitation = json!({
@@ -127,7 +136,6 @@ impl Member {
             invitation["inviter"] = json!(inviter.filters());
         }
         if id.is_none() {
-            secret_output::make_private()?;
             invitation["key"] = key_text(&seed).as_str().into();
         }
         self.save_id(node)?;
@@ -229,13 +237,15 @@ impl Member {
     }
 
     pub(super) async fn revoke(&self, stolen_at: Option<WallMs>) -> Result<Exit, Failure> {
-        let mut node = self.known_id("revoke")?;
+        let holder = self.present_holder().await?;
+        let mut node = holder.map_or_else(|| self.known_id("revoke"), Ok)?;
         if stolen_at.is_some() && self.listed_id().is_none() {
             let mut earlier = self.holders()?;
             earlier.retain(|holder| *holder != node);
             node = theft::choose(&self.realm.issuer, &self.name, &earlier, node).await?;
         }
-        let (tombstone, delivery) = (Statement::Tombstone(Subject::Member(node)), self.delivery());
+        let tombstone = Statement::Tombstone(Subject::Member(node));
+        let delivery = self.delivery().confirmed(holder.is_some());
         let sent = membership::send(
             &self.realm.issuer,
             vec![tombstone],
@@ -305,17 +315,49 @@ impl Member {
         if nodes.len() <= 1 {
             return Ok(nodes.pop());
         }
-        let (now, mut live) = (now(), Vec::new());
-        for node in &nodes {
-            let lasts = |listed: Issued| listed.lasts(now);
-            live.extend(self.membership(*node)?.is_some_and(lasts).then_some(*node));
+        Ok(self
+            .only(self.listed_members(&nodes)?)?
+            .or_else(|| nodes.pop()))
+    }
+
+    /// The member that has this name, also by what only the stations know. `None` if there is none,
+    /// or if the name is an id.
+    async fn present_holder(&self) -> Result<Option<NodeId>, Failure> {
+        if parse::node_id(&self.name).is_ok() {
+            return Ok(None);
         }
-        if live.len() > 1 {
-            let ids = Vec::from_iter(live.iter().map(NodeId::to_string)).join(", ");
+        let mut members = self.listed_members(&self.holders()?)?;
+        let (issuer, delivery) = (&self.realm.issuer, self.delivery());
+        let names = match membership::survey(issuer, &delivery, &[&self.name], &members).await {
+            Ok(names) => names,
+            Err(stopped) if stopped.exit == Exit::NoStation => return Err(stopped),
+            // A damaged file of terms must not block a revocation, which then reports it.
+            Err(_) => return Ok(None),
+        };
+        let holders = names.holders(&self.name);
+        members.retain(|node| names.is_member(*node) && !holders.contains(node));
+        members.extend(holders);
+        self.only(members)
+    }
+
+    /// Those of the nodes that the folder lists as members.
+    fn listed_members(&self, nodes: &[NodeId]) -> Result<Vec<NodeId>, Failure> {
+        let (now, mut members) = (now(), Vec::new());
+        for node in nodes {
+            let lasts = |listed: Issued| listed.lasts(now);
+            members.extend(self.membership(*node)?.is_some_and(lasts).then_some(*node));
+        }
+        Ok(members)
+    }
+
+    /// Fails if several members have this name.
+    fn only(&self, mut members: Vec<NodeId>) -> Result<Option<NodeId>, Failure> {
+        if members.len() > 1 {
+            let ids = Vec::from_iter(members.iter().map(NodeId::to_string)).join(", ");
             let why = format!("several members have this name: {ids}. write an id in its place");
             return Err(self.refuse("find", &why));
         }
-        Ok(live.pop().or_else(|| nodes.pop()))
+        Ok(members.pop())
     }
 
     /// The node whose id stands in place of the name, if the realm's lists may have it.

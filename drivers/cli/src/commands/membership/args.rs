@@ -253,6 +253,9 @@ pub(crate) struct DeliveryArgs {
     /// Whether there are too many records for a line each, or to begin again after an interruption.
     #[arg(skip)]
     pub(super) is_bulk: bool,
+    /// Whether the subjects are known to exist, even if the key's list lacks them.
+    #[arg(skip)]
+    pub(super) is_confirmed: bool,
     #[arg(skip)]
     pub(super) notes: TermNotes,
 }
@@ -271,6 +274,7 @@ impl DeliveryArgs {
             is_quiet,
             renews_tombstones: false,
             is_bulk: false,
+            is_confirmed: false,
             notes: TermNotes::default(),
         }
     }
@@ -284,6 +288,14 @@ impl DeliveryArgs {
     pub(crate) fn lasting(self) -> Self {
         Self {
             renews_tombstones: true,
+            ..self
+        }
+    }
+
+    /// Sets whether the subjects are known to exist, so that none can be a typing error.
+    pub(crate) fn confirmed(self, is_confirmed: bool) -> Self {
+        Self {
+            is_confirmed,
             ..self
         }
     }

@@ -45,6 +45,7 @@ pub(crate) async fn run(
         life,
         notes: delivery.notes.clone(),
         renews_tombstones: delivery.renews_tombstones,
+        allows_namesakes: false,
         delivery: match (delivery.offline, delivery.is_bulk) {
             (true, _) => Delivery::Offline,
             (false, true) => Delivery::SaveFirst,
@@ -52,7 +53,8 @@ pub(crate) async fn run(
         },
     };
     let pending = issuer.rules().order(now(), order)?;
-    for name in pending.unknown.iter().map(inspect::name) {
+    let doubtful = pending.unknown.iter().filter(|_| !delivery.is_confirmed);
+    for name in doubtful.map(inspect::name) {
         log(format_args!(
             "warning: this key's list has no {name}. check it for a typing error"
         ));
@@ -153,6 +155,7 @@ pub(crate) fn save(
         life,
         notes,
         renews_tombstones: false,
+        allows_namesakes: false,
         delivery: Delivery::Offline,
     };
     save_order(issuer, order)

@@ -24,6 +24,7 @@ use crate::commands::up::folder::Folder;
 use crate::files::keyfile;
 use crate::terminal::exit::Failure;
 use crate::terminal::stderr::log;
+use crate::values::names::shown;
 
 /// How long an expired grant stays listed.
 const EXPIRED_GRANT_MS: i64 = 30 * 86_400_000;
@@ -167,6 +168,10 @@ impl Issuer {
         self.realm
     }
 
+    pub(super) fn realm_name(&self) -> &str {
+        &self.owner.realm_name
+    }
+
     /// The realm and the id of this key.
     pub(crate) fn trust(&self) -> (RealmId, KeyId) {
         (self.realm, self.owner.key)
@@ -263,6 +268,18 @@ impl From<Refusal> for Failure {
             ),
             Refusal::Stolen(node) => format!(
                 "cannot admit {node}: its key was revoked as stolen. give its owner a new key"
+            ),
+            Refusal::Renamed(node, name) => format!(
+                "cannot admit {node}: that key keeps its first name {0}, and would have the rights of that name. invite it as {0}, or invite a new key",
+                shown(&name)
+            ),
+            Refusal::NameTaken(holder, name) => format!(
+                "cannot give the name {}: the member {holder} has it. choose another name, or first revoke that member. if a restore has lost it, invite it again with that id",
+                shown(&name)
+            ),
+            Refusal::NamePassedOn(node, name) => format!(
+                "cannot admit {node}: that key keeps its first name {}, which belongs to another member. invite a new key, or first revoke that member",
+                shown(&name)
             ),
             Refusal::Unsigned(error) => format!("cannot sign the record: {error}"),
         })

@@ -16,7 +16,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use tidings::KeyId;
 use tidings::internal::issuer::{self as rules, Issued, Listed};
-use tidings::record::Subject;
+use tidings::record::{Record, Subject};
 use tidings_store::{StateFile, StateFileError};
 
 pub(super) use self::contents::{Contents, Owner, unusable};
@@ -191,6 +191,17 @@ impl rules::List for List {
 
     fn about(&self, subjects: &[Subject]) -> Result<Listed, Failure> {
         self.read(|list| list.about(subjects))
+    }
+
+    fn named(&self, names: &[&str]) -> Result<Vec<Record>, Failure> {
+        self.read(|list| match names {
+            // A search for one name verifies only the terms that have it.
+            [name] => list.named(name),
+            _ => {
+                let named = list.all()?.values().filter(|it| it.has_name_among(names));
+                Ok(named.map(|it| it.record.clone()).collect())
+            }
+        })
     }
 
     fn save(&self, changes: &[Issued], has_ended: impl Fn(&Issued) -> bool) -> Result<(), Failure> {

@@ -14,6 +14,7 @@ use tidings::LinkState;
 use tidings::internal::issuer::{Answers, Job, SentTerms, Step};
 use tidings::record::{Query, Record, RecordError};
 use tidings_tokio::Node;
+use tokio::time::Instant;
 
 use super::issuer::Issuer;
 use super::list::List;
@@ -30,6 +31,7 @@ use crate::terminal::stderr::log;
 const WINDOW: usize = 64;
 /// How long a command waits for further stations, which may be much slower than the first.
 const OTHERS_TIMEOUT: Duration = Duration::from_secs(10);
+const DIAL_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) struct Stations {
     pub(super) node: Node,
@@ -68,6 +70,21 @@ impl Stations {
         };
         connected.ok_or_else(interrupted)??;
         Ok(stations)
+    }
+
+    /// Waits until each station has a link or a failed dial, and returns the number of links.
+    pub(super) async fn dial_once(&self) -> usize {
+        let deadline = Instant::now() + OTHERS_TIMEOUT;
+        let is_dialling = || {
+            let mut links = self.node.status().links.into_iter();
+            links.any(|link| link.state != LinkState::Up && link.dial_failure.is_none())
+        };
+        while is_dialling() && Instant::now() < deadline {
+            // A failed dial does not end this wait.
+            let more = self.connected() + 1;
+            self.node.connected(more, DIAL_CHECK_INTERVAL).await.ok();
+        }
+        self.connected()
     }
 
     /// Waits for the stations. While one is connected, it waits only once for those that are away.

@@ -1,19 +1,16 @@
 //! Reads `KEY.terms`, the file of *terms*, in which a realm's key records when each node
 //! was a member, and under which name.
 //!
-//! The commands use it to map between names and nodes, and to keep a former member from returning
-//! under a name that another member has.
+//! The commands use it to map between names and nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use tidings::NodeId;
-use tidings::internal::issuer::{Issued, Listed, member};
+use tidings::internal::issuer::{Issued, Listed};
 use tidings::record::{Inviter, Record, Term};
 
 use super::issuer::Issuer;
-use super::now;
 use crate::terminal::exit::Failure;
-use crate::values::names::shown;
 
 /// The terms of a realm's key.
 #[derive(Clone, Copy)]
@@ -37,48 +34,6 @@ impl<'a> Terms<'a> {
             .iter()
             .filter_map(|term| Some(term.term()?.node))
             .collect())
-    }
-
-    /// Fails if a former member would return under a name that another member has. A key keeps its
-    /// first name, and `own` allows neither of two members that share one.
-    ///
-    /// `new_names` are the names that the same command gives, each with its node if that is known.
-    pub(crate) fn check_returning(
-        self,
-        nodes: &[NodeId],
-        new_names: &[(&str, Option<NodeId>)],
-    ) -> Result<(), Failure> {
-        let drafts = self.0.rules().drafts(nodes)?.into_iter();
-        let kept = BTreeMap::from_iter(drafts.filter_map(|it| Some((it.term.node, it.term.name?))));
-        // A search for one name verifies only the terms that have it.
-        let holders = match Vec::from_iter(kept.values())[..] {
-            [] => return Ok(()),
-            [name] => {
-                BTreeMap::from_iter(self.named(name)?.into_iter().map(|it| (it, name.clone())))
-            }
-            _ => self.names()?,
-        };
-        let listed = self.0.issued_to(|node| holders.contains_key(&node))?;
-        let lasting = listed
-            .values()
-            .filter(|it| !it.record.is_tombstone() && it.lasts(now()));
-        let members = BTreeSet::from_iter(lasting.filter_map(|it| member(&it.record)));
-
-        let mut taken = BTreeSet::from_iter(members.iter().map(|node| holders[node].as_str()));
-        for (name, node) in new_names {
-            if node.is_none_or(|node| !kept.contains_key(&node)) {
-                taken.insert(*name);
-            }
-        }
-        for (node, name) in &kept {
-            if !members.contains(node) && !taken.insert(name.as_str()) {
-                return Err(Failure::usage(format!(
-                    "cannot admit {node}: that key keeps its first name {}, which belongs to another member. invite a new key, or first revoke that member",
-                    shown(name)
-                )));
-            }
-        }
-        Ok(())
     }
 
     /// The name of each node that has one.

@@ -19,7 +19,7 @@ use tracing::Level;
 use crate::settings::keep::age_text;
 use crate::terminal::format::{clock_offset, count};
 use crate::terminal::stderr::log_event;
-use crate::values::names::{Names, some_of};
+use crate::values::names::{Names, shown, some_of};
 
 const CLOCK_WARNING: &str = "check the clock. nothing expires by it until it has held for an hour";
 
@@ -256,6 +256,15 @@ fn log_repeated(
         if let Some(topic) = request.topic {
             message += &format!(", topic {topic:?}");
             fields["topic"] = topic.into();
+        }
+        if let Some((name, holders)) = request.namesakes {
+            let ids = Vec::from_iter(holders.iter().map(NodeId::to_string));
+            message += &format!(
+                ". several members have the name {}, so no rule by name allows any of them: {}. revoke all but one by their ids",
+                shown(&name),
+                ids.join(", ")
+            );
+            (fields["name"], fields["namesakes"]) = (name.into(), ids.into());
         }
         if let Some(offset) = request.clock_offset_ms {
             message += &format!(

@@ -207,11 +207,13 @@ fn a_name_that_two_hosts_have_given_is_refused_with_both_ids() {
     let Some((mut hosts, _nats)) = Hosts::pair(Site::new()) else {
         return;
     };
-    hosts.ups[1] = None;
+    // The second host gives the name while it reaches no station, and delivers it at its start.
+    (hosts.ups[0], hosts.ups[1]) = (None, None);
     let ids = ["one", "two"].map(|key| hosts.site.keygen(key));
-    for (folder, id) in FOLDERS.iter().zip(&ids) {
-        hosts.invite(&format!("{folder} alice --id {id} --json"));
-    }
+    hosts.invite(&format!("{} alice --id {} --json", FOLDERS[1], ids[1]));
+    hosts.restart(0);
+    hosts.invite(&format!("team alice --id {} --json", ids[0]));
+    hosts.restart(1);
     let revoke = || hosts.site.start("invite team --revoke alice");
     wait_until(|| hosts.list("team").contains_key(&ids[1]));
     let terms = || {
@@ -243,10 +245,10 @@ fn races_and_restores_make_no_guest_lasting_and_undo_no_theft() {
         hosts.site.shell("cp -a b older").exits(0);
         let [guest, eve, bob] = ["guest", "eve", "bob"].map(|name| hosts.id(name));
         let lines = [
-            format!("--json --id {guest} --for 30d"),
+            format!("guest --json --id {guest} --for 30d"),
             format!("--renew {guest}"),
             format!("--revoke {guest}"),
-            format!("--json --id {eve}"),
+            format!("eve --json --id {eve}"),
             format!("--renew {eve}"),
             format!("--revoke {eve}"),
             format!("--renew {bob}"),

@@ -1,8 +1,9 @@
 //! A name stands for the key that the operator means.
 
 use serde_json::Value;
+use tokio::net::TcpSocket;
 
-use super::{publish, realm, up};
+use super::{publish, realm, untrusted, up};
 use crate::common::wait_until;
 use crate::daily_use::site::{Process, Site, is_available};
 
@@ -37,25 +38,44 @@ fn replace_lap(site: &Site) -> [String; 2] {
 
 #[test]
 #[ignore = "slow"]
-fn a_key_that_is_invited_again_keeps_its_name() {
-    let (site, _up) = realm(&["desk", "ann --for 1h"]);
-    publish(&site, "ann", "-m hi").exits(0);
-    let ann = id(&site, "ann");
-    invite(&site, &format!("ben --id {ann}"))
-        .logged("this key stays ann")
-        .logged("a new key");
-    assert_eq!(authors(&site), "ann\n");
-    invite(&site, "--revoke ben");
-    assert_eq!(state(&site, &ann), "revoked");
+fn a_key_returns_only_under_its_first_name() {
+    let (site, _up) = realm(&["desk"]);
+    site.shell("cp -a team older").exits(0);
+    invite(&site, "office");
+    let office = id(&site, "office");
+    let refuse = |line: String| {
+        let run = site.start(&format!("invite {line}")).exits(2);
+        run.logged("invite it as office, or invite a new key");
+    };
+    invite(&site, "--revoke office");
+    for folder in ["team", "older"] {
+        refuse(format!("{folder} intern --id {office} --for 8h"));
+        refuse(format!("{folder} intern --id {office} --json"));
+        refuse(format!("{folder} --id {office} --for 8h --json"));
+        assert!(!site.folder.join(folder).join("members/intern.id").exists());
+    }
+    site.write("list", format!("bob\nintern {office}\n"));
+    refuse("older --names list".into());
+    assert!(!site.folder.join("intern").exists() && !site.folder.join("bob").exists());
+    publish(&site, "office", "-m no").exits(4);
+
+    invite(&site, &format!("office --id {office} --for 1h --json"));
+    refuse(format!("team intern --id {office} --for 8h"));
+    invite(&site, &format!("--id {office} --for 2h --json"));
+    publish(&site, "office", "-m hi").exits(0);
+    assert_eq!(authors(&site), "office\n");
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_former_key_cannot_return_while_another_member_has_its_name() {
-    let (site, _up) = realm(&["lap"]);
+    let (site, _up) = realm(&[]);
+    site.shell("cp -a team older").exits(0);
+    invite(&site, "lap");
     let [first, second] = replace_lap(&site);
     for line in [
         format!("invite team spare --id {first}"),
+        format!("realm admit older/realm.key {first} --config older/operator.toml"),
         format!("invite team --json --id {first}"),
         format!("realm admit team/realm.key {first} --config team/operator.toml"),
     ] {
@@ -68,7 +88,8 @@ fn a_former_key_cannot_return_while_another_member_has_its_name() {
     invite(&site, "--revoke lap");
     let both = format!("realm admit team/realm.key {first} {second} --config team/operator.toml");
     site.start(&both).exits(2).logged("its first name lap");
-    invite(&site, &format!("spare --id {first}"));
+    let one = format!("realm admit team/realm.key {first} --config team/operator.toml");
+    site.start(&one).exits(0).logged("returns as lap");
 }
 
 #[test]
@@ -85,15 +106,78 @@ fn a_list_cannot_give_a_name_to_a_new_key_and_to_its_former_guest() {
     invite(&site, "--names list");
 }
 
+/// A realm behind a relay, whose home was then restored to `copy` from before `office` was invited.
+fn restored_without_office() -> (Site, [Process; 2], TcpSocket) {
+    let site = Site::new();
+    let service = up(&site, "--may-publish demo/acme/news=name:office");
+    let (_, port) = untrusted::invite(&site, "relay");
+    let relay = untrusted::station(&site, "relay");
+    site.start("data backup team copy").exits(0);
+    invite(&site, "office");
+    publish(&site, "office", "-m hi").exits(0);
+    service.stops("-TERM", 0);
+    site.shell("mv office lost").exits(0);
+    let service = site.start("up copy").awaits("is ready");
+    (site, [service, relay], port)
+}
+
 #[test]
 #[ignore = "slow"]
-fn a_key_that_returns_under_another_name_is_told_its_own_topics() {
-    let site = Site::new();
-    let _up = up(&site, "--may-publish demo/sensors/*/**=own");
-    invite(&site, "valve");
-    invite(&site, "--revoke valve");
-    invite(&site, &format!("boiler --id {}", id(&site, "valve")))
-        .logged("own gives it demo/sensors/valve/**, and no topics of boiler");
+fn a_restored_home_asks_its_relay_before_it_gives_or_revokes_a_name() {
+    let (site, _running, _port) = restored_without_office();
+    let lost = id(&site, "office");
+    site.write("list", "desk\noffice\n");
+    for line in ["office", "office --for 1h --json", "--names list"] {
+        let run = site.start(&format!("invite copy {line}")).exits(2);
+        run.logged(&format!("the member {lost} has it"));
+    }
+    assert!(!site.folder.join("office").exists() && !site.folder.join("desk").exists());
+
+    let revoked = site.start("invite copy --revoke office --stolen").exits(0);
+    assert!(revoked.out().contains(&lost) && !revoked.err().contains("typing error"));
+    site.start("invite copy office").exits(0);
+    publish(&site, "office", "-m new").exits(0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_name_that_was_given_twice_is_logged_with_both_holders_and_bars_neither() {
+    let (site, [_service, relay], _port) = restored_without_office();
+    relay.stops("-TERM", 0);
+    site.start("invite copy office").exits(0);
+    let relay = untrusted::station(&site, "relay");
+    let (lost, new) = (id(&site, "office"), site.read("copy/members/office.id"));
+    let new = new.trim();
+    // This sends the new member's records now, so that the test need not wait for the renewal.
+    site.start("invite copy --renew office").exits(0);
+    publish(&site, "office", "-m no")
+        .exits(4)
+        .logged("not_permitted");
+    let log = relay.awaits("not_permitted");
+    let names_both = |line: &str| {
+        line.contains("have the name office") && line.contains(&lost) && line.contains(new)
+    };
+    assert!(log.err().lines().any(names_both), "{}", log.err());
+
+    let theft = site.start("invite copy --revoke office --stolen").exits(2);
+    theft.logged(&lost).logged(new);
+    site.start(&format!("invite copy --revoke {lost} --stolen"))
+        .exits(0);
+    publish(&site, "office", "-m yes").exits(0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_relay_that_missed_a_revocation_does_not_keep_the_name_taken() {
+    let (site, service) = realm(&[]);
+    let (_, _port) = untrusted::invite(&site, "relay");
+    let relay = untrusted::station(&site, "relay");
+    invite(&site, "office --json");
+    relay.stops("-TERM", 0);
+    invite(&site, "--revoke office");
+    service.stops("-TERM", 0);
+    let _relay = untrusted::station(&site, "relay");
+    invite(&site, "office");
 }
 
 #[test]

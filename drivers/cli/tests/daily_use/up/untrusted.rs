@@ -276,7 +276,8 @@ fn a_distributor_follows_the_revocations_that_its_station_lacks() {
     is_refused("bob");
     publish(&site, "alice", "-m hello").exits(0);
 
-    site.start(&format!("invite team back --id {bob}")).exits(0);
+    site.start(&format!("invite team bob --json --id {bob}"))
+        .exits(0);
     publish(&site, "bob", "-m hello").exits(0);
 }
 
