@@ -5,6 +5,8 @@
 //! anything, because a wrong guess would admit members that nobody has asked for. Further columns
 //! can hold any text, so the rows are read as CSV.
 
+mod sums;
+
 use csv::{ReaderBuilder, StringRecord};
 
 use crate::values::parse;
@@ -28,6 +30,23 @@ pub(super) fn is_plain_header(cells: &[&str]) -> bool {
         [name, id] => is_one_of(name, &NAME_TITLES) && is_one_of(id, &ID_TITLES),
         _ => false,
     }
+}
+
+/// Whether a name reads like the title of a column of names or ids, as `Device-ID`, `serialNumber`
+/// and `hostname` do.
+pub(super) fn resembles_title(name: &str) -> bool {
+    let lower = name.to_lowercase();
+    let is_affix = |title: &&str| lower.starts_with(title) || lower.ends_with(title);
+    let mut words = name.split(['-', '_', '.']);
+    // Many names begin or end with the letters `id`, so those must be a word of their own.
+    let has_camel_id = ["Id", "ID"].iter().any(|id| {
+        let rest = name.strip_suffix(id);
+        rest.is_some_and(|rest| rest.ends_with(char::is_lowercase))
+    });
+    !name.contains(|c: char| c.is_numeric() || c == '@')
+        && (NAME_TITLES.iter().any(is_affix)
+            || words.any(|word| is_one_of(word, &ID_TITLES) || is_one_of(word, &NAME_TITLES))
+            || has_camel_id)
 }
 
 /// Returns the separator with which `line` is the header of a table, if there is one.
@@ -59,10 +78,8 @@ pub(super) fn select(
     }
     let name = name_column(titles).map_err(|why| (first, why.to_owned()))?;
     let id = id_column(titles, name, rows).map_err(|why| (first, why))?;
-    if let Some(number) = find_count(rows, name, id) {
-        let why = "it counts the rows above it, as a total does. remove it, or invite that name by itself";
-        return Err((number, why.to_owned()));
-    }
+    sums::check(rows, name, id)?;
+    let has_ids = id.is_some_and(|id| has_ids(rows, id));
     let line = |row @ (number, fields): &Row| {
         let has_surplus = (titles.len()..fields.len()).any(|column| !field(row, column).is_empty());
         let id = id.map_or("", |id| field(row, id));
@@ -76,6 +93,14 @@ pub(super) fn select(
             "" if id.is_empty() => {
                 let is_blank = fields.iter().all(|field| field.trim().is_empty());
                 String::from(if is_blank { "" } else { "#" })
+            }
+            name if !id.is_empty() && !name.starts_with('#') && parse::node(id).is_err() => {
+                let step = match has_ids {
+                    true => "correct it",
+                    false => "if that column holds no keys' ids, rename it, such as to Number",
+                };
+                let why = format!("its ID or Pubkey is no id of 64 hex digits. {step}");
+                return Err((*number, why));
             }
             name => format!("{}\t{id}", name.replace(SEPARATORS, " ")),
         };
@@ -112,10 +137,7 @@ fn name_column(titles: &[String]) -> Result<usize, &'static str> {
 /// Ids under another title are an error, because their members would get new keys if the column
 /// were ignored.
 fn id_column(titles: &[String], name: usize, rows: &[Row]) -> Result<Option<usize>, String> {
-    let has_ids = |column: &usize| {
-        rows.iter()
-            .any(|it| parse::node(field(it, *column)).is_ok())
-    };
+    let has_ids = |column: &usize| has_ids(rows, *column);
     let titled = titled(titles, &ID_TITLES);
     let mut with_ids = titled.iter().copied().filter(has_ids);
     match (with_ids.next(), with_ids.next()) {
@@ -131,19 +153,8 @@ fn id_column(titles: &[String], name: usize, rows: &[Row]) -> Result<Option<usiz
     }
 }
 
-/// Returns the line of the last named row, if it has no id, and has the number of the other named
-/// rows in a column where those have no numbers.
-fn find_count(rows: &[Row], name: usize, id: Option<usize>) -> Option<usize> {
-    let named = Vec::from_iter(rows.iter().filter(|row| !field(row, name).is_empty()));
-    let (last, others) = named.split_last()?;
-    let number = |row: &Row, column: usize| field(row, column).parse::<usize>().ok();
-    let is_count = |column: usize| {
-        number(last, column) == Some(others.len())
-            && others.iter().all(|row| number(row, column).is_none())
-    };
-    let has_id = id.is_some_and(|id| parse::node(field(last, id)).is_ok());
-    (!others.is_empty() && !has_id && (0..last.1.len().min(MAX_COLUMNS)).any(is_count))
-        .then_some(last.0)
+fn has_ids(rows: &[Row], column: usize) -> bool {
+    (rows.iter()).any(|row| parse::node(field(row, column)).is_ok())
 }
 
 /// Splits CSV whose lines end with `\n`.

@@ -127,8 +127,8 @@ pub(crate) fn load(file: &Path) -> Result<Table, Failure> {
             "it has no names. write NAME or NAME ID on each line",
         ));
     }
-    table.oddity =
-        odd_rows::check(&table.members).map_err(|(line, why)| bad_line(file, line, why))?;
+    let checked = odd_rows::check(&table.members, table.header.is_some());
+    table.oddity = checked.map_err(|(line, why)| bad_line(file, line, why))?;
     Ok(table)
 }
 

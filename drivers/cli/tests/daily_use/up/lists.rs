@@ -147,7 +147,7 @@ fn a_list_gives_the_right_members_or_invites_nobody() {
             "Standort;Gerät;ID\nhalle;p1;",
             "call the column of names Name",
         ),
-        ("Name,Count\np1,1\np2,2\nTotal,3", "it may be a total"),
+        ("Name,Count\np1,1\np2,2\nTotal,3", "as a total does"),
         ("Pumps\np1\np2", "it may be a title"),
     ] {
         invite(&site, list).exits(2).logged(why);
@@ -159,6 +159,76 @@ fn a_list_gives_the_right_members_or_invites_nobody() {
     let mut names = Vec::from_iter(names);
     names.sort_unstable();
     assert_eq!(names, ["ann", "guest", "host"]);
+}
+
+#[test]
+fn a_total_or_an_unknown_header_gets_no_key() {
+    let (site, _up) = realm(&[]);
+    for (list, line, why) in [
+        ("Name,Desks\nAnn,2\nBob,5\nTotal,7", 4, "as a total does"),
+        (
+            "Name;kW\nnord;1.200,5\nost;0,75\nsumme;1.201,25",
+            4,
+            "as a total does",
+        ),
+        (
+            "Room,Serial,kW\nHall,11,2\nAttic,12,5\nTotal,23,7",
+            4,
+            "as a total does",
+        ),
+        ("Name\nAnn\nTotal\nBob", 3, "may be a total"),
+        ("Name,Room\nann,Hall\ntotal,", 3, "may be a total"),
+        ("c-1\nc-2\ntotal", 3, "may be a total"),
+        ("Device-ID\nc-1\nc-2", 1, "change it to Name"),
+        ("serial_number\nc-1\nc-2", 1, "change it to Name"),
+        ("deviceId\nann\nbob", 1, "change it to Name"),
+        ("hostname\nann\nbob", 1, "change it to Name"),
+    ] {
+        let run = invite(&site, list).exits(2);
+        run.logged(&format!("line {line} of")).logged(why);
+    }
+    assert_eq!(site.start("invite team --list").exits(0).out(), "");
+}
+
+#[test]
+fn capitals_and_chance_sums_below_a_header_are_members() {
+    let (site, _up) = realm(&[]);
+    for list in [
+        "Name\nGateway\nc-1\nc-2",
+        "Name,Room\nd-1,Hall\nd-2,Hall\nRouter,Attic",
+        "Number,Name\n1,ann\n2,bob\n3,cy",
+        "Name,Volts\np1,110\np2,120\np3,230",
+    ] {
+        let out = invite(&site, list).exits(0).out();
+        assert!(out.starts_with("invited 3,"), "{list}: {out}");
+    }
+}
+
+#[test]
+fn a_column_of_row_numbers_called_id_must_be_renamed() {
+    let (site, _up) = realm(&[]);
+    let rows = "Name,Room\n1,ann,Hall\n2,bob,Attic";
+    let run = invite(&site, format!("ID,{rows}")).exits(2);
+    assert!(
+        !run.logged("rename it, such as to Number")
+            .err()
+            .contains("NAME ID")
+    );
+    let nameless = format!("Name,ID\nann,{}\n,7", "ab".repeat(32));
+    invite(&site, nameless).exits(2).logged("line 3 of");
+    let out = invite(&site, format!("Number,{rows}")).exits(0).out();
+    assert!(out.starts_with("invited 2,"), "{out}");
+}
+
+#[test]
+fn a_serial_that_an_export_has_reformatted_gets_a_warning() {
+    let (site, _up) = realm(&[]);
+    for name in ["1001.0", "1.002", "１００３", "NaN"] {
+        let run = invite(&site, format!("Serial,Watts\n7,20\n{name},35")).exits(0);
+        run.logged(&format!("line 3 has the name {name}, which may be"));
+    }
+    let plain = invite(&site, "Serial\n8\n1.2\n10.0.0.1").exits(0).err();
+    assert!(!plain.contains("warning"), "{plain}");
 }
 
 #[test]

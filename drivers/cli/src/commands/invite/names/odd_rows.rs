@@ -2,22 +2,42 @@
 //! title above a list or the total below it.
 //!
 //! A member without an id gets a new key, so a stray row would leave a folder that can join the
-//! realm. A row with an id is always a member.
+//! realm. A row with an id is always a member. Below a header, no row is a title, and capitals
+//! mean nothing.
 
 use unicode_normalization::char::is_combining_mark;
 
-use super::{Line, Mistake};
+use super::{Line, Mistake, columns};
+use crate::values::names::shown;
 
-/// Returns a warning if only one member lacks an id.
+/// Returns a warning if a spreadsheet seems to have changed a name, or only one member lacks an id.
 ///
 /// # Errors
-/// The first or the last row has a capitalised word and no id, and so differs from the others.
-pub(super) fn check(members: &[Line]) -> Result<Option<String>, Mistake> {
-    if let Some((row, role)) = find_odd_end(members) {
+/// A row has no id, and is the word `total`. Without a header, it is also an error if the first row
+/// resembles one, or if the first or the last row differs from the others by its capital.
+pub(super) fn check(members: &[Line], has_header: bool) -> Result<Option<String>, Mistake> {
+    let is_total = |row: &&Line| row.id.is_none() && row.name.eq_ignore_ascii_case("total");
+    if let Some(row) = members.iter().find(is_total) {
+        let why = "it may be a total. remove it, or invite that name by itself";
+        return Err((row.number, why.into()));
+    }
+    if !has_header && let Some(row) = find_unknown_header(members) {
+        let why =
+            "it may be a header. if so, change it to Name, and otherwise add a line Name above it";
+        return Err((row.number, why.into()));
+    }
+    if !has_header && let Some((row, role)) = find_odd_end(members) {
         let why = format!(
-            "it may be a {role}, because its capitalised name differs from the other rows. remove it, or invite that name by itself"
+            "it may be a {role}, because its capitalised name differs from the other rows. remove it, or if it is a member, begin the file with a line Name"
         );
         return Err((row.number, why));
+    }
+    if let Some(row) = members.iter().find(|row| is_reformatted(&row.name)) {
+        return Ok(Some(format!(
+            "warning: line {} has the name {}, which may be a reformatted or missing number. names count as written, so if that is wrong, revoke such members and save the column as text",
+            row.number,
+            shown(&row.name)
+        )));
     }
     let mut without_id = members.iter().filter(|member| member.id.is_none());
     Ok(match (without_id.next(), without_id.next()) {
@@ -27,6 +47,13 @@ pub(super) fn check(members: &[Line]) -> Result<Option<String>, Mistake> {
         )),
         _ => None,
     })
+}
+
+/// Returns the first row if it resembles a column's title, and the second does not.
+fn find_unknown_header(members: &[Line]) -> Option<&Line> {
+    let is_title = |row: &&Line| row.id.is_none() && columns::resembles_title(&row.name);
+    let has_peer = members.get(1).is_some_and(|row| is_title(&row));
+    members.first().filter(is_title).filter(|_| !has_peer)
 }
 
 /// A list may have both a title and a total, so neither vouches for the other.
@@ -40,6 +67,15 @@ fn find_odd_end(members: &[Line]) -> Option<(&Line, &'static str)> {
     }
     let mut ends = [(first, "title"), (last, "total")].into_iter();
     ends.find(|(row, _)| is_word(row))
+}
+
+/// Whether a name is what an export makes of a number, such as `12.0`, `1.234`, `１２` or `NaN`.
+fn is_reformatted(name: &str) -> bool {
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    let has_point = name.split_once('.').is_some_and(|(whole, rest)| {
+        is_digits(whole) && is_digits(rest) && (rest == "0" || rest.len() == 3)
+    });
+    has_point || name.chars().all(|c| ('０'..='９').contains(&c)) || ["NaN", "NULL"].contains(&name)
 }
 
 fn is_capitalised_word(name: &str) -> bool {
@@ -60,7 +96,7 @@ mod tests {
             name: word.trim_end_matches('+').into(),
             id: word.ends_with('+').then(|| NodeId::new([number as u8; 32])),
         };
-        check(&Vec::from_iter(words.split(' ').zip(1..).map(line)))
+        check(&Vec::from_iter(words.split(' ').zip(1..).map(line)), false)
     }
 
     #[test]
@@ -91,7 +127,10 @@ mod tests {
             "Ann",
             "Ann Bob",
             "Ann Bob pump-1",
-            "host ann total",
+            "host ann total+",
+            "david ingrid",
+            "serial-1 pump-2",
+            "serial-a serial-b",
             "ann+ bob",
             "ann+ Bob+",
             "ann+ bob+ cy di",
