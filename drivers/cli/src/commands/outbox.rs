@@ -126,8 +126,8 @@ impl Folder {
 
 impl ConfiguredFolder {
     fn path(self) -> Result<PathBuf, Failure> {
-        let config = Config::load_or_default(self.config.as_deref())?;
-        self.folder.or(config.node.outbox)
+        let config = Config::load_node(self.config.as_deref())?;
+        self.folder.or(config.outbox)
     }
 }
 

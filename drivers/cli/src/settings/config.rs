@@ -32,14 +32,20 @@ impl Config {
         };
         let unusable = |faults: Vec<Fault>| Failure::from(tomlfile::config_error(file, &faults));
         let text = tomlfile::read_config(file).map_err(unusable)?;
-        // A redirection leaves such a file if its command fails.
         if text.trim().is_empty() {
-            let file = file.display();
-            log(format_args!(
-                "warning: {file} is empty. if it should be an invitation, make it again"
-            ));
+            log(format_args!("warning: {} is empty", file.display()));
         }
         Self::parse(file, &text).map_err(unusable)
+    }
+
+    /// Like `load_or_default`, for a node, whose file must not be empty.
+    pub(crate) fn load_node(file: Option<&Path>) -> Result<NodeConfig, Failure> {
+        let Some(file) = file else {
+            return Ok(NodeConfig::default());
+        };
+        let config = Self::parse(file, &NodeConfig::read_text(file)?);
+        let config = config.map_err(|faults| tomlfile::config_error(file, &faults))?;
+        Ok(config.node)
     }
 
     /// Like `load_or_default`, for `tidings station`. A file without `[station]` is the wrong file

@@ -70,7 +70,7 @@ impl NodeArgs {
 
     /// Fills the options that the command line omits from the configuration file.
     pub(crate) fn apply_config(&mut self) -> Result<(), Failure> {
-        self.file = Config::load_or_default(self.config.as_deref())?.node;
+        self.file = Config::load_node(self.config.as_deref())?;
         if self.stations.is_empty() {
             self.stations.clone_from(&self.file.stations);
         }

@@ -70,12 +70,32 @@ fn every_file_accepts_a_mark_crlf_upper_case_and_utf16() {
 }
 
 #[test]
+fn no_node_takes_an_empty_file_for_the_default_settings() {
+    let site = Site::new();
+    site.write("empty", "");
+    for line in [
+        "pub demo/a -m x AT",
+        "sub demo/a --from open --since start --until-now AT",
+        "outbox status",
+        "verify empty --from open",
+    ] {
+        let refused = site.start(&format!("{line} --config empty")).exits(2);
+        refused.logged("empty: it is empty").logged("write [node]");
+    }
+    let loaded = tidings_common::files::NodeConfig::load(site.folder.join("empty"));
+    assert!(loaded.unwrap_err().to_string().contains("it is empty"));
+    site.write("empty", "[node]\n");
+    site.publish("--config empty", "x").exits(0);
+}
+
+#[test]
 fn a_fault_that_an_editor_does_not_show_is_named() {
     let site = Site::new();
     for (text, code, cause) in [
         ("[node]\nrealm =\u{a0}\"demo\"\n", 2, "no-break space"),
         ("[node]\nrealm\u{a0}= \"demo\"\n", 2, "no-break space"),
-        ("\r\n", 0, "config is empty"),
+        ("\r\n", 2, "config: it is empty"),
+        ("\u{feff}", 2, "config: it is empty"),
     ] {
         site.write("config", text);
         let run = site.publish("--config config", "");

@@ -16,7 +16,7 @@ use tidings_store::{StateFile, StateFileError};
 
 use crate::commands::membership::{Issuer, Terms};
 use crate::files::textfile;
-use crate::files::tomlfile::quoted;
+use crate::files::tomlfile::{quoted, read_text};
 use crate::terminal::exit::Failure;
 use crate::values::parse;
 
@@ -116,7 +116,12 @@ impl Folder {
     /// Reads the operator's file, if there is one.
     pub(crate) fn operator(&self) -> Result<Option<NodeConfig>, Failure> {
         let file = Some(self.operator_file()).filter(|file| file.exists());
-        Ok(file.map(NodeConfig::load).transpose()?)
+        // `up --group` writes an emptied file again.
+        let load = |file: PathBuf| match read_text(&file)?.trim() {
+            "" => Ok(NodeConfig::default()),
+            _ => NodeConfig::load(&file),
+        };
+        Ok(file.map(load).transpose()?)
     }
 
     /// Replaces the operator's file. This host's station comes first.

@@ -122,11 +122,12 @@ impl NodeConfig {
     /// `[station]` table is ignored. The file may also hold an [invitation](Self::from_invitation).
     ///
     /// # Errors
-    /// The message gives the first error with its line and key, and counts the others.
+    /// The message gives the first error with its line and key, and counts the others. An empty
+    /// file is an error too.
     pub fn load(file: impl AsRef<Path>) -> Result<Self, FileError> {
         let file = file.as_ref();
         let folder = file.parent().unwrap_or_else(|| Path::new(""));
-        let text = tomlfile::read_text(file)?;
+        let text = Self::read_text(file)?;
         if let Some(invited) = Self::if_invitation(&text) {
             let file = file.display();
             return invited.map_err(|why| FileError::new(format!("cannot use {file}: {why}")));
@@ -140,6 +141,20 @@ impl NodeConfig {
             config
         });
         config.map_err(|faults| tomlfile::config_error(file, &faults).caused_by(io_kind))
+    }
+
+    /// Reads the text of a node's file. A redirection leaves an empty one if its command fails, and
+    /// the node must not then send its facts unsealed to the default station.
+    #[doc(hidden)]
+    pub fn read_text(file: &Path) -> Result<String, FileError> {
+        let text = tomlfile::read_text(file)?;
+        if text.trim().is_empty() {
+            return Err(FileError::new(format!(
+                "cannot use {}: it is empty. restore it or make the invitation again. for the default settings, write [node] into it",
+                file.display()
+            )));
+        }
+        Ok(text)
     }
 
     /// Reads the output of `tidings invite --json`. If the invitation has no key, set `key` or call
