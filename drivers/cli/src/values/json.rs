@@ -83,6 +83,20 @@ fn check_integers(text: &[u8]) -> Result<Cow<'_, [u8]>, String> {
     Ok(checked)
 }
 
+/// Writes each number in `text` as the nearest float. Tools such as jq hold all numbers as floats,
+/// so a text and its copy from such a tool then have the same values.
+pub(crate) fn with_floats(text: &[u8]) -> Vec<u8> {
+    let mut floats = Vec::with_capacity(text.len());
+    for token in tokens(text).map(|range| &text[range]) {
+        match str::from_utf8(token).map(str::parse::<f64>) {
+            // The sum turns -0 into 0.
+            Ok(Ok(number)) => floats.extend(format!("{:e}", number + 0.0).bytes()),
+            _ => floats.extend(token),
+        }
+    }
+    floats
+}
+
 /// Splits `text` into strings, numbers and other single bytes, without validating them.
 fn tokens(text: &[u8]) -> impl Iterator<Item = Range<usize>> {
     let mut at = 0;

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use tidings::topic::MAX_TOPIC_BYTES;
 use tidings::wire::check_payload;
 use tidings_common::json::write_payload;
 
@@ -75,7 +76,11 @@ impl StoredLines {
         };
         if fields.topic != self.topic {
             refuse(
-                &format!("it was stored for {:?}, not {:?}", fields.topic, self.topic),
+                &format!(
+                    "it was stored for {}, not {:?}",
+                    quoted(&fields.topic),
+                    self.topic
+                ),
                 "select one topic with outbox print --topic OLD, and to rename it pass --stored=OLD",
             )
         } else if fields.ttl_ms.is_some() && !self.has_ttl {
@@ -100,11 +105,24 @@ fn parse(line: &[u8]) -> Option<(Fields<'_>, Vec<u8>)> {
     check_payload(&payload).ok().map(|()| (fields, payload))
 }
 
-/// Whether `shown` is the JSON of `payload`, whatever its spaces and escapes are.
+/// Quotes a topic from a line, or only the start of a text that is too long to be one.
+fn quoted(topic: &str) -> String {
+    match topic.len() > MAX_TOPIC_BYTES {
+        true => format!("{:?}", format!("{topic:.40}…")),
+        false => format!("{topic:?}"),
+    }
+}
+
+/// Whether `shown` is the JSON of `payload`, apart from spaces, escapes and the form of numbers.
 fn shows(shown: &RawValue, payload: &[u8]) -> bool {
     let mut expected = Vec::new();
     write_payload(&mut expected, payload);
-    let value = |text| json::read_all(text, 1).ok()??.pop()?.ok();
+    let value = |text| {
+        json::read_all(&json::with_floats(text), 1)
+            .ok()??
+            .pop()?
+            .ok()
+    };
     let shown = shown.get().as_bytes();
     shown == expected || value(shown) == value(&expected)
 }

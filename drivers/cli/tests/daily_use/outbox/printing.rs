@@ -150,6 +150,31 @@ fn pub_refuses_a_line_that_it_cannot_publish_as_it_was_stored() {
 }
 
 #[test]
+fn pub_takes_a_line_whose_numbers_a_tool_has_rewritten() {
+    let site = Site::new();
+    // `[21.0, -0.0, 1e20, 9223372036854775807, "1.0"]`
+    let cbor = "85fb4035000000000000fb8000000000000000fb4415af1d78b58c401b7fffffffffffffff63312e30";
+    let shown = r#"[21,-0,100000000000000000000,9223372036854776000,"1.0"]"#;
+    let line = format!(r#"{{"topic":"demo/a","payload":{shown},"payload_cbor":"{cbor}"}}"#);
+    let published = site.publish("--stored", &line).exits(0);
+    published.logged("published 1");
+    for (old, new) in [("[21,", "[21.5,"), (r#""1.0""#, r#""1""#)] {
+        let refused = site.publish("--stored", line.replace(old, new)).exits(2);
+        refused.logged("its payload differs");
+    }
+}
+
+#[test]
+fn pub_quotes_only_the_start_of_an_oversized_topic() {
+    let topic = "é".repeat(100_000);
+    let line = format!(r#"{{"topic":"{topic}","payload_cbor":"6178"}}"#);
+    let site = Site::new();
+    let refused = site.publish("--stored", line).exits(2);
+    let log = refused.logged("it was stored for \"ééé").err();
+    assert!(log.len() < 1000, "{} bytes", log.len());
+}
+
+#[test]
 fn a_damaged_fact_fails_the_print_but_hides_no_other() {
     let realm = Realm::start_with(Site::new(), "", "");
     realm.store("one\ntwo\nthree\n");
