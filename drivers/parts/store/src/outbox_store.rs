@@ -61,6 +61,7 @@ mod journal;
 mod layout;
 mod listing;
 mod number;
+mod read_only;
 mod reserve;
 mod serve;
 mod sync;
@@ -84,6 +85,7 @@ pub use self::layout::Totals;
 pub use self::listing::Listing;
 pub use self::listing::{Listed, StoredFact};
 pub use self::number::Appended;
+pub use self::read_only::Recovered;
 pub use super::sqlite::failure::Cause;
 use super::sqlite::failure::diagnose;
 use super::sqlite::locks::SharedLock;
@@ -178,10 +180,15 @@ impl OutboxStore {
             }
             Ok(())
         }))?;
-        Ok(Self {
+        let journal = Folder::open_file(&folder.journal())?;
+        Ok(Self::new(connection, journal, folder, lock_timeout))
+    }
+
+    fn new(connection: Connection, journal: File, folder: &Folder, lock_timeout: Duration) -> Self {
+        Self {
             wal: None,
-            rows: Rows::new(connection, &path),
-            journal: Journal(Folder::open_file(&folder.path().join("outbox.journal"))?),
+            rows: Rows::new(connection, &folder.database()),
+            journal: Journal(journal),
             lock: SharedLock::default(),
             lock_timeout,
             folder: folder.clone(),
@@ -191,7 +198,7 @@ impl OutboxStore {
             lacked_space_at: None,
             has_sync_failed: false,
             marked: 0,
-        })
+        }
     }
 
     pub fn totals(&self) -> Result<Totals, Cause> {

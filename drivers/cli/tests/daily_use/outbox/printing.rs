@@ -5,8 +5,8 @@ use tidings::{Publish, RealmId};
 use tidings_tokio::Node;
 
 use super::{Realm, status};
-use crate::common::numbers;
-use crate::daily_use::site::{Process, Site};
+use crate::common::{numbers, wait_until};
+use crate::daily_use::site::{Process, Site, is_available};
 
 fn print(realm: &Realm, words: &str) -> Process {
     realm.site.start(&format!("outbox print {words}"))
@@ -172,6 +172,38 @@ fn pub_quotes_only_the_start_of_an_oversized_topic() {
     let refused = site.publish("--stored", line).exits(2);
     let log = refused.logged("it was stored for \"ééé").err();
     assert!(log.len() < 1000, "{} bytes", log.len());
+}
+
+#[test]
+fn an_outbox_on_a_read_only_mount_is_printed_also_after_a_crash() {
+    if !is_available("unshare -rm true") {
+        return;
+    }
+    let realm = Realm::start_with(Site::new(), "", "");
+    let mounted = |temporary: &str, words: &str| {
+        let line = format!("TMPDIR={temporary} \"$T\" outbox {words} pump/outbox");
+        let line = format!("unshare -rm sh -c 'mount --bind -o ro pump pump && {line}'");
+        realm.site.shell(&line)
+    };
+    let payloads = |temporary| {
+        let printed = mounted(temporary, "print").exits(0).out();
+        Vec::from_iter(lines(&printed).iter().map(|it| it["payload"].clone()))
+    };
+    realm.store("one\n");
+    assert_eq!(payloads("absent"), ["one"]);
+    mounted("absent", "status").exits(0);
+
+    let running = realm.publish("offline", "").feed("two\nthree\n");
+    wait_until(|| status(&realm.site, "pump/outbox")["waiting"] == 3);
+    mounted("absent", "print")
+        .exits(2)
+        .logged("another process");
+    drop(running);
+    mounted("absent", "print").exits(2).logged("set TMPDIR");
+    let scratch = realm.site.folder.join("scratch");
+    std::fs::create_dir(&scratch).unwrap();
+    assert_eq!(payloads("scratch"), ["one", "two", "three"]);
+    assert_eq!(scratch.read_dir().unwrap().count(), 0);
 }
 
 #[test]

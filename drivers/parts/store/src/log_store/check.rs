@@ -1,7 +1,6 @@
 //! Checks a station's closed message log for `tidings data check`. It reads every entry as a
 //! subscriber would, and reports the damaged ranges. It changes and creates no file.
 
-use std::fmt::Write;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::path::Path;
 
@@ -20,7 +19,7 @@ use super::meta::Meta;
 use super::tables;
 use super::{buckets, file, read, usage};
 use crate::sqlite::failure::{Cause, diagnose};
-use crate::sqlite::file::wal_bytes;
+use crate::sqlite::file::{uri, wal_bytes};
 use crate::sqlite::rows::Rows;
 
 const READ_BYTES: usize = 1 << 20;
@@ -291,10 +290,7 @@ fn open(path: &Path) -> Result<Rows, Cause> {
         return Err(Cause::Damaged("only its -wal file exists".into()));
     }
     tables::LAYOUT.check_header(path)?;
-    let mut uri = String::from("file:");
-    for byte in std::path::absolute(path)?.as_os_str().as_encoded_bytes() {
-        write!(uri, "%{byte:02x}").ok();
-    }
+    let mut uri = uri(path)?;
     // SQLite ignores the write-ahead log of an immutable file, and creates one for any other.
     if !has_wal {
         uri += "?immutable=1";

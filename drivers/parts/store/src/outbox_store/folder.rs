@@ -90,14 +90,14 @@ impl Folder {
         opened.map_err(|cause| self.error(&cause))
     }
 
-    fn try_open(&self, node: Option<NodeId>) -> Result<Opened, Cause> {
+    pub(super) fn try_open(&self, node: Option<NodeId>) -> Result<Opened, Cause> {
         let (mut builder, path) = (DirBuilder::new(), self.database());
         #[cfg(unix)]
         std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
         builder.recursive(true).create(&self.0)?;
         // One process at a time finds out whether it is alone, and acts on that.
         let _opening = StateFile::new(&path)?.lock(OPEN_TIMEOUT)?;
-        let open = Self::open_file(&self.0.join("open.lock"))?;
+        let open = Self::open_file(&self.open_lock())?;
         let send = Self::open_file(&self.0.join("send.lock"))?;
         let is_alone = try_lock(&open)?;
         if is_alone {
@@ -148,13 +148,30 @@ impl Folder {
     /// in use, or if [`open`](Self::open) has anything to recover or to report.
     pub fn peek<T>(&self, read: impl FnOnce(&OutboxStore) -> Result<T, Cause>) -> Option<T> {
         let path = Some(self.database()).filter(|path| path.exists())?;
+        if self.is_read_only() {
+            self.check_unused().ok()?;
+            return self.read_if_settled(OutboxStore::connect_read_only, read);
+        }
         let _opening = StateFile::new(&path).ok()?.try_lock().ok()?;
-        let open = Self::open_file(&self.0.join("open.lock")).ok()?;
-        if !try_lock(&open).ok()? || wal_bytes(&path).ok()? > 0 {
+        let open = Self::open_file(&self.open_lock()).ok()?;
+        if !try_lock(&open).ok()? {
+            return None;
+        }
+        self.read_if_settled(OutboxStore::connect_alone, read)
+    }
+
+    /// Reads an outbox that is not in use, unless it has anything to recover or to report.
+    fn read_if_settled<T>(
+        &self,
+        connect: fn(&Self) -> Result<OutboxStore, Cause>,
+        read: impl FnOnce(&OutboxStore) -> Result<T, Cause>,
+    ) -> Option<T> {
+        let path = self.database();
+        if wal_bytes(&path).ok()? > 0 {
             return None;
         }
         LAYOUT.check_header(&path).ok()?;
-        let store = OutboxStore::connect_alone(self).ok()?;
+        let store = connect(self).ok()?;
         let totals = check(&store).ok()?;
         if store.is_behind().ok()? || synced_count(self) > totals.stored {
             return None;
@@ -228,6 +245,14 @@ impl Folder {
 
     pub(super) fn database(&self) -> PathBuf {
         self.0.join("outbox.sqlite")
+    }
+
+    pub(super) fn journal(&self) -> PathBuf {
+        self.0.join("outbox.journal")
+    }
+
+    pub(super) fn open_lock(&self) -> PathBuf {
+        self.0.join("open.lock")
     }
 
     pub(super) fn synced(&self) -> PathBuf {

@@ -140,6 +140,18 @@ pub(crate) fn wal_bytes(path: &Path) -> io::Result<u64> {
     }
 }
 
+/// The URI of a database, to which a caller can append parameters.
+#[cfg(any(feature = "data", feature = "outbox"))]
+pub(crate) fn uri(path: &Path) -> io::Result<String> {
+    use std::fmt::Write;
+
+    let mut uri = String::from("file:");
+    for byte in std::path::absolute(path)?.as_os_str().as_encoded_bytes() {
+        write!(uri, "%{byte:02x}").ok();
+    }
+    Ok(uri)
+}
+
 pub(crate) fn wal_path(path: &Path) -> PathBuf {
     companion_path(path, "-wal")
 }

@@ -27,7 +27,9 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tidings::{NodeId, Publish, Refusal, outbox};
-use tidings_store::outbox_store::{Appended, Cause, Entry, Folder, Listing, OutboxStore};
+use tidings_store::outbox_store::{
+    Appended, Cause, Entry, Folder, Listing, OutboxStore, Recovered,
+};
 
 use self::files::Files;
 pub use self::files::{after_fork, before_fork};
@@ -232,7 +234,8 @@ impl Drop for Outbox {
 /// # Errors
 /// The folder has no usable outbox.
 pub fn status(folder: &Path) -> Result<Status, FileError> {
-    inspect(folder, OutboxStore::status)
+    let copy = Files::recover_if_read_only(folder)?;
+    inspect(folder, copy.as_ref(), OutboxStore::status)
 }
 
 /// Reads the facts that were set aside and then the waiting ones, a page at a time, for one topic
@@ -244,17 +247,21 @@ pub fn facts<'a>(
     folder: &'a Path,
     topic: Option<&str>,
 ) -> Result<impl Iterator<Item = Result<Vec<Listed>, FileError>> + use<'a>, FileError> {
-    let mut listing = inspect(folder, |store| Listing::new(store, topic))?;
+    let copy = Files::recover_if_read_only(folder)?;
+    let mut listing = inspect(folder, copy.as_ref(), |store| Listing::new(store, topic))?;
     Ok(std::iter::from_fn(move || {
-        (!listing.is_over()).then(|| inspect(folder, |store| listing.next_page(store)))
+        (!listing.is_over()).then(|| inspect(folder, copy.as_ref(), |it| listing.next_page(it)))
     }))
 }
 
-/// Reads without writing, unless the outbox is in use or must recover from a crash.
+/// Reads without writing, unless the outbox is in use or must recover from a crash. A read-only
+/// folder has recovered in `copy`.
 fn inspect<T>(
     folder: &Path,
+    copy: Option<&Recovered>,
     mut read: impl FnMut(&OutboxStore) -> Result<T, Cause>,
 ) -> Result<T, FileError> {
+    let folder = copy.map_or(folder, Recovered::path);
     match Files::peek(folder, &mut read) {
         Some(found) => Ok(found),
         None => Files::visit(Folder::new(folder), |store| read(store)),

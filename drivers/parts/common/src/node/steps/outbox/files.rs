@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockEr
 use std::time::Duration;
 
 use tidings::NodeId;
-use tidings_store::outbox_store::{Cause, Folder, Locks, OutboxStore, Totals};
+use tidings_store::outbox_store::{Cause, Folder, Locks, OutboxStore, Recovered, Totals};
 
 use crate::files::FileError;
 use crate::node::steps::lock;
@@ -103,6 +103,12 @@ impl Files {
     ) -> Option<T> {
         let _gate = enter();
         Folder::new(folder).peek(read)
+    }
+
+    /// See [`Folder::recover_if_read_only`].
+    pub(super) fn recover_if_read_only(folder: &Path) -> Result<Option<Recovered>, FileError> {
+        let _gate = enter();
+        Ok(Folder::new(folder).recover_if_read_only()?)
     }
 
     pub(super) fn folder(&self) -> &Folder {
