@@ -907,7 +907,10 @@ mod with_members {
             return;
         };
         let offline = format!("--keys proofs-v1/saved.keys --trust {TRUST} --from invited");
-        let verify = format!("verify proofs-v1/export {offline} --complete --require {FORMER}");
+        let unasked = site.start(&format!("verify proofs-v1/export {offline}"));
+        unasked.exits(0);
+        let demand = format!("--complete=2025-11-24T16:00:10Z --require {FORMER}");
+        let verify = format!("verify proofs-v1/export {offline} {demand}");
         let report = site.start(&verify).exits(0).out();
         assert!(report.contains("verified 21,"), "{report}");
         // Only a reader that does not take the term for a comment notices this change.

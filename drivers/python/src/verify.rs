@@ -51,6 +51,7 @@ pub(crate) struct Arguments<'py> {
     topics: String,
     require: Vec<String>,
     new_outbox: Vec<String>,
+    last: bool,
 }
 
 #[pyfunction]
@@ -67,6 +68,7 @@ pub(crate) fn verify(paths: Vec<PathBuf>, options: Arguments<'_>) -> Result<Repo
         topics,
         require,
         new_outbox,
+        last,
     } = options;
     let py = sources.py();
     let complete = demand(&complete, complete_from.as_ref())?.map(|demand| (topics, demand));
@@ -93,6 +95,10 @@ pub(crate) fn verify(paths: Vec<PathBuf>, options: Arguments<'_>) -> Result<Repo
             complete,
         })?;
         let audit = audit.require(&require).new_outboxes(&new_outbox);
+        let audit = audit.last(last);
+        if audit.has_weak_demand() {
+            return Err(json::VerifyError::WeakDemand.into());
+        }
         files.open_next().map_err(json::VerifyError::Read)?;
         let node = audit.settings()?.map(Node::start).transpose();
         let node = node.map_err(|error| AuditError::Node(error.into()))?;
@@ -105,7 +111,7 @@ pub(crate) fn verify(paths: Vec<PathBuf>, options: Arguments<'_>) -> Result<Repo
 fn publishers(name: &str, ids: &[String], is_complete: bool) -> PyResult<Vec<NodeId>> {
     if !ids.is_empty() && !is_complete {
         return Err(InvalidArgument::new_err(format!(
-            "{name} needs complete=True"
+            "{name} needs a time as complete"
         )));
     }
     ids.iter().map(|id| arguments::node(id)).collect()
@@ -161,6 +167,12 @@ fn failure(files: &Files<'_, Interruptible>, error: AuditError) -> Failure {
             Ok(raised) => return raised.into(),
             Err(error) => json::VerifyError::Read(error).into(),
         },
+        AuditError::Verify(json::VerifyError::WeakDemand) => {
+            return InvalidArgument::new_err(
+                "complete needs a time and the publishers, or the newest facts or a whole publisher could be missing; pass a datetime or an age such as complete=timedelta(hours=1), and the publishers' ids as require",
+            )
+            .into();
+        }
         other => other,
     };
     let file = files.locate(&mut error);

@@ -32,13 +32,19 @@ def test_the_recipe_runs_as_it_is_printed():
     assert "lists numbers 3 to 3 of demo/acme/audit" in short.stderr
 
     options = {"sources": "invited", "config": "auditor/node.toml"}
-    [proof] = tidings.verify("january.jsonl", complete=True, **options).proofs
+    with pytest.raises(tidings.VerifyError, match="number 3 is missing"):
+        tidings.verify("short.jsonl", **options)
+    hour, app = timedelta(hours=1), Path("app.id").read_text().strip()
+    for weak in {"complete": hour}, {"complete": True, "require": app}:
+        with pytest.raises(tidings.InvalidArgument, match="needs a time and the publishers"):
+            tidings.verify("january.jsonl", **weak, **options)
+    options["require"] = app
+    [proof] = tidings.verify("january.jsonl", complete=hour, **options).proofs
     assert (proof.from_, proof.closed) == (None, True)
     # The first run's tally gets no notice of its own if its facts still wait for their key.
     assert live.stdout.splitlines()[-1] == f"{proof.publisher} is complete until {proof.until}"
-    assert tidings.verify("short.jsonl", **options).proofs == []
     with pytest.raises(tidings.VerifyError, match="skipped"):
-        tidings.verify("short.jsonl", complete=True, **options)
+        tidings.verify("short.jsonl", complete=hour, **options)
     with pytest.raises(tidings.VerifyError, match="ends_early"):
         tidings.verify("january.jsonl", complete=proof.until + timedelta(seconds=1), **options)
     lines = map(json.loads, Path("january.jsonl").read_text().splitlines())
@@ -71,9 +77,9 @@ def test_several_files_are_checked_together_and_the_error_lists_the_losses(comma
         sub = command(f"sub demo/acme/** --config bob/node.toml {flags} --complete-from 0s")
         lines = sub.finish().splitlines(keepends=True)
         Path(month).write_text("".join(line for line in lines if line.startswith("{")))
-    options = {"sources": "invited", "config": "bob/node.toml", "complete": True}
+    options = {"sources": "invited", "config": "bob/node.toml", "complete": timedelta(hours=1)}
     with pytest.raises(tidings.VerifyError, match=r"alice .* new outbox"):
-        tidings.verify(["february", Path("january")], **options)
+        tidings.verify(["february", Path("january")], require=app.id, **options)
     options["new_outbox"] = app.id
     report = tidings.verify(["february", "january"], require=[app.id], **options)
     assert (report.facts, len(report.proofs), report.unlisted) == (4, 2, 0)
@@ -87,7 +93,7 @@ def test_several_files_are_checked_together_and_the_error_lists_the_losses(comma
     assert losses == {"demo/acme/a", "demo/acme/b", "starts_late", "no_tally"}
     Path("edited").write_text(text.replace("alice", "carol"))
     with pytest.raises(tidings.VerifyError) as raised:
-        tidings.verify(["february", "edited"], **options)
+        tidings.verify(["february", "edited"], require=app.id, **options)
     assert (raised.value.file, raised.value.line) == ("edited", 1)
 
 
@@ -96,7 +102,7 @@ def test_options_that_cannot_take_effect_are_refused(station, node, key):
         tidings.open(station.address, key=key, tally=60)
     with pytest.raises(tidings.InvalidArgument, match="complete=True"):
         node.read("demo/**", complete_from="start", **REPLAY)
-    with pytest.raises(tidings.InvalidArgument, match="require needs complete=True"):
+    with pytest.raises(tidings.InvalidArgument, match="require needs a time as complete"):
         tidings.verify("export", sources="open", require=node.id)
     with pytest.raises(tidings.InvalidArgument, match="at least one export"):
         tidings.verify([], sources="open")

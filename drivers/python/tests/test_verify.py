@@ -1,5 +1,6 @@
 """`verify` in a realm of `tidings up`, with its terms and its distributor."""
 
+import json
 import re
 import signal
 from datetime import datetime, timedelta, timezone
@@ -63,8 +64,28 @@ def test_the_current_term_reveals_a_theft_to_a_member_only(alice, command):
     command("invite team alice --revoke --stolen").finish()
     with pytest.raises(tidings.VerifyError, match="stolen"):
         tidings.verify("export", **ONLINE)
+    with pytest.raises(tidings.VerifyError, match="stolen"):
+        tidings.verify("export", sources=[alice], config="bob/node.toml")
     with pytest.raises(tidings.Refused):
         tidings.verify("export", sources="invited", config="alice/node.toml")
+
+
+def test_a_lost_start_passes_only_as_an_export_of_last_values():
+    vectors = json.loads((Path(__file__).parents[3] / "vectors/exports.json").read_text())
+    [lost] = [entry for entry in vectors["entries"] if entry["name"] == "lost_start"]
+    Path("export").write_text("\n".join(lost["lines"]))
+    with pytest.raises(tidings.VerifyError, match=r"number 1 is missing .* option last"):
+        tidings.verify("export", sources="open")
+    report = tidings.verify("export", sources="open", last=True)
+    assert [each.lacks_start for each in report.ranges] == [False, True]
+
+
+def test_an_empty_file_is_no_configuration():
+    Path("node.toml").write_text("\n")
+    with pytest.raises(tidings.FileError, match="it is empty"):
+        tidings.open("node.toml", timeout=0.1)
+    with pytest.raises(tidings.FileError, match="it is empty"):
+        tidings.verify("node.toml", sources="open", config="node.toml")
 
 
 @pytest.mark.parametrize(

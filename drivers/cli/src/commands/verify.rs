@@ -60,6 +60,9 @@ pub(crate) struct VerifyArgs {
     /// station, 20s later]
     #[arg(long, value_name = "TIME", requires = "config", value_parser = parse::duration)]
     wait: Option<Duration>,
+    /// The export began with last values, as with sub --last, so a sequence may start at any number
+    #[arg(long)]
+    last: bool,
     #[command(flatten)]
     complete: CompleteArgs,
     /// With --complete, the topics of which the file must have every fact
@@ -70,7 +73,8 @@ pub(crate) struct VerifyArgs {
         default_value = "**"
     )]
     topics: String,
-    /// With --complete, a publisher that must have a proof, so that it cannot be hidden; repeatable
+    /// With --complete, a publisher that must have a proof, so that it cannot be hidden;
+    /// repeatable, and required unless --from lists the publishers
     #[arg(long, value_name = "ID", requires = "complete", value_delimiter = ',', value_parser = parse_publisher)]
     require: Vec<NodeId>,
     /// With --complete, accept that this publisher has given up an outbox, whose last facts are
@@ -108,6 +112,12 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
         complete: (args.complete.demand()).map(|demand| (args.topics.clone(), demand)),
     })?;
     let audit = audit.require(&args.require).new_outboxes(&args.new_outbox);
+    let audit = audit.last(args.last);
+    if audit.has_weak_demand() {
+        return Err(Failure::usage(
+            "cannot verify: --complete needs a time and the publishers, or the newest facts or a whole publisher could be missing. write --complete=1h or --complete=DATE, and add --require ID for each publisher. tidings invite FOLDER --list --former shows the ids",
+        ));
+    }
     let mut files = Files::new(&args.files, Input::open);
     let opened = files.open_next();
     opened.map_err(|error| failure(args, &files, VerifyError::Read(error).into()))?;
@@ -145,6 +155,7 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
     log_lookups(args, &passed);
     let style = Style {
         filter: &args.topics,
+        has_last_values: args.last,
         is_terminal: io::stdout().is_terminal(),
     };
     if !style.is_terminal {
@@ -192,6 +203,7 @@ fn failure(args: &VerifyArgs, files: &Files<'_, Input>, mut error: AuditError) -
         }) => {
             let style = Style {
                 filter: &args.topics,
+                has_last_values: args.last,
                 is_terminal: io::stderr().is_terminal(),
             };
             log_all(&style.describe_failure(findings, proofs));

@@ -12,7 +12,8 @@ use crate::values::time::parse_since;
 #[derive(Debug, Args)]
 pub(crate) struct CompleteArgs {
     /// Check the publishers' tallies, so that no fact can be hidden. With =WHEN, each proof must
-    /// reach that time: an age such as 1h, or a time such as 2026-12-01T08:00:00Z
+    /// reach that time: an age such as 1h, or a time such as 2026-12-01T08:00:00Z. verify needs
+    /// the time
     #[arg(long, value_name = "WHEN", num_args = 0..=1, require_equals = true, default_missing_value = "start", value_parser = parse_when)]
     complete: Option<Start>,
     /// With --complete, the latest time at which a proof may start. Earlier losses fail nothing

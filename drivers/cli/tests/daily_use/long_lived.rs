@@ -106,7 +106,7 @@ fn a_position_that_was_saved_after_its_facts_expired_shows_a_hole() {
 }
 
 #[test]
-fn a_replay_owes_a_later_run_from_one_and_verify_points_out_its_range() {
+fn a_replay_owes_a_later_run_from_one_and_so_does_verify() {
     let Some(mut log) = Log::start() else { return };
     // The retention may have removed the start of the first run.
     log.store(7..=8);
@@ -116,9 +116,8 @@ fn a_replay_owes_a_later_run_from_one_and_verify_points_out_its_range() {
     let replay = log.replay("", 1).logged("skipped: numbers 1 to 50 ");
     replay.logged("missing 50,");
     log.export("", 1);
-    let report = log.site.start("verify export --from open").exits(0).out();
-    assert_eq!(report.matches("the file lacks").count(), 1, "{report}");
-    assert!(report.contains("lacks numbers 1 to 50 of"), "{report}");
+    let verify = log.site.start("verify export --from open").exits(1);
+    verify.logged("numbers 1 to 50 are missing before it");
 }
 
 /// Stores two publications as number 1, 20 minutes apart, and passes the flags that read them.

@@ -3,6 +3,7 @@
 mod exports;
 mod hiding;
 mod replays;
+mod unasked;
 mod verdicts;
 
 use serde_json::Value;
@@ -49,6 +50,11 @@ impl Realm {
         self.publisher("app", topic, "--tally 15m")
             .feed(lines)
             .exits(0);
+    }
+
+    fn id(&self, name: &str) -> String {
+        let id = self.site.start(&format!("id {name}/node.key")).exits(0);
+        id.out().trim().into()
     }
 
     fn read(&self, flags: &str) -> Process {

@@ -71,8 +71,9 @@ fn audit(hosts: &Hosts) {
         .filter(|it| !it.contains("refunded"));
     for (text, code) in [(export.clone(), 0), (short.collect(), 1)] {
         hosts.0.write("audit.jsonl", text);
-        let verify = "verify audit.jsonl --from invited --complete";
-        hosts.member("desk", verify).exits(code);
+        let verify = "verify audit.jsonl --from invited --complete=1h";
+        let verify = format!("{verify} --require $(cat team/members/app.id)");
+        hosts.member("desk", &verify).exits(code);
     }
 }
 

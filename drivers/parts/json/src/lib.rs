@@ -37,9 +37,15 @@
 //! - A printed field differs from the signed one, is missing, appears twice or is not signed. Only
 //!   the flags `late` and `historic` are unsigned.
 //! - With the source `invited`, a publisher has no term from the trusted key, or a fact is dated
-//!   outside that term or after the theft of the key.
+//!   outside that term.
+//! - A trusted term says that the key of an invited or a listed publisher was stolen, and a fact is
+//!   not dated before that.
 //! - A number is missing. That includes a real loss, and the output of the mode `latest_only`.
 //!   A loss passes only if a tally dates it before [`Verifier::complete_from`].
+//! - A tally is invalid, or lists a number above the file's highest of that sequence.
+//! - A sequence does not start at 1, although its run began more than five minutes after the file.
+//!   A file begins at the date of its first fact, or at the earliest expiry of any other. That
+//!   passes with [`Verifier::last`], or if the sequence's first fact has a time to live.
 //! - Two publications with the same number differ, and are not twins.
 //! - A fact is sealed and its key is missing, or it is unsealed against its group's policy.
 //! - The file has no facts, unless tallies prove that there were none.

@@ -6,6 +6,7 @@
 
 mod chains;
 mod digest;
+mod ends;
 mod error;
 #[doc(hidden)]
 pub(crate) mod findings;
@@ -28,12 +29,13 @@ use std::fmt;
 use std::io::{BufRead, BufReader, Read};
 
 use tidings::record::Record;
-use tidings::tally::Proof;
+use tidings::tally::{Proof, Signed};
 use tidings::wire::Publication;
 use tidings::{KeyId, NodeId, RealmId, WallMs};
 use tidings_text::{Reader, line_without_mark};
 
 use self::digest::Digest;
+use self::ends::Ends;
 pub use self::error::VerifyError;
 use self::findings::{Fault, Faults, Findings, Remark};
 use self::line::Line;
@@ -60,12 +62,16 @@ const MAX_LINE_BYTES: u64 = 192 << 20;
 /// Each signature must be valid, each printed field must equal the signed one, and no sequence
 /// number may be missing. Notices are unsigned and excuse no hole. Expiry is not judged.
 ///
+/// A sequence must reach the highest number that a tally in the file lists for it. It must start at
+/// 1 if its run began more than five minutes after the file's first fact, unless the file has
+/// [last values](Self::last) or the sequence's first fact has a time to live.
+///
 /// A number may have only one publication, and its *twins*: those with the same payload.
 ///
 /// Memory grows with the number of [ranges](Report::ranges), of publishers and of late facts, not
 /// with the number of lines. Beyond 1 MiB, the hashes that recognise a repeated line go to a
-/// temporary file. It takes 72 bytes per fact, and [`invited`](Self::invited) adds 24. Tallies
-/// are sorted in such a file too.
+/// temporary file. It takes 72 bytes per fact, and a [trusted](Self::trust) key adds 24. Tallies
+/// go to such files too.
 ///
 /// ```no_run
 /// # use std::{fs::File, io::BufReader};
@@ -85,6 +91,8 @@ pub struct Verifier {
     signatures: Signatures,
     opener: Opener,
     sequences: Sequences,
+    ends: Ends,
+    has_last_values: bool,
     terms: Terms,
     /// The topics on which the file must be complete.
     complete: Option<String>,
@@ -139,8 +147,10 @@ impl Verifier {
         self
     }
 
-    /// Accepts only these publishers.
+    /// Accepts only these publishers. If a [trusted](Self::trust) term says that one of the keys
+    /// was stolen, its facts fail from the date of the theft on.
     pub fn publishers(mut self, publishers: impl IntoIterator<Item = NodeId>) -> Self {
+        self.terms.refuses_thefts = true;
         self.publishers.get_or_insert_default().extend(publishers);
         self
     }
@@ -169,9 +179,21 @@ impl Verifier {
         self
     }
 
+    /// Says that the export began with last values, as one of `sub --last` does. Each sequence may
+    /// then start at any number. The file cannot show that itself, because it can equal one that
+    /// has lost the start of a run.
+    pub fn last(mut self) -> Self {
+        self.has_last_values = true;
+        self
+    }
+
     /// Requires [tallies](tidings::tally) which prove that the file has every fact on the topics of
     /// `filter`. Each publisher that is [listed](Self::publishers), has tallies, or has facts on
     /// those topics needs a proof from its beginning. The file must hold one realm.
+    ///
+    /// Also call [`complete_until`](Self::complete_until), and [`require`](Self::require) or
+    /// [`publishers`](Self::publishers). Otherwise the check fails with
+    /// [`VerifyError::WeakDemand`], because it would miss the newest facts or a whole publisher.
     ///
     /// A fact on those topics that no tally lists is an error, unless its date is within two tally
     /// intervals and five minutes of the end of a proof.
@@ -189,7 +211,6 @@ impl Verifier {
 
     /// With [`complete`](Self::complete), requires each proof to reach this time. A former member
     /// need only have closed shortly before it left, if a term from after this time shows that end.
-    /// Unless a publisher is listed or required, at least one proof must still reach the time.
     pub fn complete_until(mut self, end: WallMs) -> Self {
         self.required.demand.until = Some(end);
         self
@@ -215,11 +236,21 @@ impl Verifier {
     ///
     /// # Errors
     /// Returns the first invalid line. If all lines are valid, it returns the first fact that the
-    /// terms refuse, or else the first line that follows a hole. A file without facts is also an
+    /// terms refuse, or else a line that reveals missing numbers. A file without facts is also an
     /// error, unless tallies prove that there were none. An invalid filter fails at line 0, and so
     /// does a verifier that does not know whom to accept.
     pub fn verify(self, input: impl BufRead) -> Result<Report, VerifyError> {
         self.verify_with(BufReader::new(Reader::new(input)), &mut Offline)
+    }
+
+    /// Whether completeness is demanded without a time, or without any publisher.
+    #[doc(hidden)]
+    pub fn has_weak_demand(&self) -> bool {
+        let Requirements {
+            demand, publishers, ..
+        } = &self.required;
+        let mut named = self.publishers.iter().flatten().chain(publishers);
+        self.complete.is_some() && (demand.until.is_none() || named.next().is_none())
     }
 
     /// Like [`verify`](Self::verify), for UTF-8, with further keys and terms from `lookups`.
@@ -239,6 +270,9 @@ impl Verifier {
                 .map_err(|fault| VerifyError::at(0, format!("the filter is invalid ({fault})")))?;
             let trusted = Vec::from_iter(self.terms.realm_keys.keys().copied());
             self.proofs = Some(Proofs::new(filter, &trusted));
+        }
+        if self.has_weak_demand() {
+            return Err(VerifyError::WeakDemand.into());
         }
         let mut text = Vec::new();
         for number in 1.. {
@@ -277,8 +311,16 @@ impl Verifier {
             }
             None => Faults::default(),
         };
-        self.sequences.check_holes(&self.terms)?;
+        if let Some(hole) = self.sequences.first_hole() {
+            return Err(hole.into_error(&self.terms).into());
+        }
         if faults.first.is_empty() {
+            let end = self.ends.first_missing(&self.sequences);
+            let end = end.map_err(VerifyError::TemporaryFile)?;
+            let start = self.sequences.first_lost_start(required.demand);
+            if let Some(missing) = end.or(start.filter(|_| !self.has_last_values)) {
+                return Err(missing.into_error(&self.terms).into());
+            }
             report.ranges = self.sequences.ranges();
             return Ok(report);
         }
@@ -353,12 +395,9 @@ impl Verifier {
         Ok(())
     }
 
-    /// A tally counts only if completeness is required. It then needs a publisher that is accepted,
-    /// as a fact does.
+    /// If completeness is required, a tally needs a publisher that is accepted, as a fact does.
+    /// Otherwise it concerns only its signer's facts, and an export has the tallies of everybody.
     fn check_tally(&mut self, number: u64, line: &Line, signed: &[u8]) -> Result<(), VerifyError> {
-        if self.proofs.is_none() {
-            return Ok(());
-        }
         let invalid = |why: String| VerifyError::at(number, why);
         let (tally, _) = self.signatures.check(signed).map_err(invalid)?;
         let mut expected = Vec::new();
@@ -367,10 +406,17 @@ impl Verifier {
         object.end();
         line.compare(&Line::parse(&expected).map_err(invalid)?)
             .map_err(invalid)?;
+        let signed = Signed::of(&tally)
+            .ok_or_else(|| VerifyError::at(number, "its signed bytes are no valid tally"))?;
+        let added = self.ends.add(number, tally.realm, &signed);
+        added.map_err(VerifyError::TemporaryFile)?;
+        if self.proofs.is_none() {
+            return Ok(());
+        }
         self.check_publisher(tally.publisher).map_err(invalid)?;
         self.terms.add_fact(number, &tally)?;
         let mut proofs = self.proofs.iter_mut();
-        proofs.try_for_each(|proofs| proofs.add_tally(number, &tally))
+        proofs.try_for_each(|proofs| proofs.add_tally(number, tally.realm, &signed))
     }
 
     fn check_publisher(&self, publisher: NodeId) -> Result<(), String> {

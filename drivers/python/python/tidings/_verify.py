@@ -22,7 +22,8 @@ class Range:
     last: int
     lacks_start: bool = False
     """Whether `first` is above 1, although the run began over five minutes after the export's
-    first fact. The lower numbers are then lost, unless the export began with last values."""
+    first fact. That passes only with `last`, if the range's first fact has a time to live, or if
+    the lower numbers precede `complete_from`."""
 
 
 @dataclass(frozen=True)
@@ -86,6 +87,7 @@ def verify(
     topics: str = "**",
     require: str | Iterable[str] = (),
     new_outbox: str | Iterable[str] = (),
+    last: bool = False,
 ) -> Report:
     """Checks the output of `tidings sub --json --signed`, as `tidings verify` does.
 
@@ -99,13 +101,17 @@ def verify(
     terms from the stations, and waits up to `timeout` for each, by default 20 s. Otherwise sealed
     facts need `group_keys`: a group keys file, or the `save_keys` of an earlier pass.
 
-    With `complete`, tallies must prove that the file has every fact on `topics`. `complete` and
-    `complete_from` are as in `Node.read`, but a loss before `complete_from` is no error. Each id in
-    `require` needs a proof even if the file has nothing of it. Each id in `new_outbox` may have
-    given up an outbox, whose last facts are then unproved.
+    `last` says that the export began with last values, so that a sequence may start at any number.
 
-    Raises `VerifyError` for a bad signature, a changed field, a missing number or proof, a conflict
-    or a publisher that is not accepted. `Unreachable` and `Refused` say nothing about the file.
+    With `complete`, tallies must prove that the file has every fact on `topics`. `complete` and
+    `complete_from` are times as in `Node.read`, but a loss before `complete_from` is no error. Each
+    id in `require` needs a proof even if the file has nothing of it. `complete` cannot be True, and
+    needs ids in `require` or in `sources`. Each id in `new_outbox` may have given up an outbox,
+    whose last facts are then unproved.
+
+    Raises `VerifyError` for a bad signature, a changed field, a missing number or proof, a
+    conflict, a stolen key or a publisher that is not accepted. `Unreachable` and `Refused` say
+    nothing about the file.
     """
     paths = [file] if isinstance(file, str | PathLike) else list(file)
     if not paths:
@@ -122,6 +128,7 @@ def verify(
         "topics": topics,
         "require": [require] if isinstance(require, str) else list(require),
         "new_outbox": [new_outbox] if isinstance(new_outbox, str) else list(new_outbox),
+        "last": last,
     }
     fields = _native.verify(paths, options)
     ranges = [Range(*each) for each in fields.pop("ranges")]

@@ -7,7 +7,7 @@
 use serde_json::{Value, json};
 use tidings::internal::invitation::Invitation;
 use tidings::keyring::KeyPeriod;
-use tidings::{KeyId, RealmId, WallMs};
+use tidings::{KeyId, NodeId, RealmId, WallMs};
 use tidings_json::{GroupKeys, Verifier};
 
 use crate::entry::{Fields, Result, hex, refused};
@@ -31,16 +31,25 @@ pub(crate) fn export(entry: &Value) -> Result<Value> {
     let mut verifier = Verifier::new().any_publisher();
     if let Some(trust) = entry.get("trust") {
         let (realm, key) = (trust.array("realm")?, trust.array("key")?);
-        verifier = verifier
-            .trust(RealmId::new(realm), KeyId::new(key))
-            .invited();
+        verifier = verifier.trust(RealmId::new(realm), KeyId::new(key));
+        if !entry.has("publisher") {
+            verifier = verifier.invited();
+        }
     }
     if let Some(period) = entry.get("period") {
         let (id, key) = (period.array("id")?, period.array("key")?);
         verifier = verifier.keys(OnePeriod { id, key });
     }
-    if entry.has("complete") {
-        verifier = verifier.complete("**");
+    if entry.has("publisher") {
+        verifier = verifier.publishers([NodeId::new(entry.array("publisher")?)]);
+    }
+    if entry.has("last") {
+        verifier = verifier.last();
+    }
+    if let Some(demand) = entry.get("complete") {
+        verifier = verifier
+            .complete_until(WallMs::new(demand.int("until")?))
+            .require(NodeId::new(demand.array("publisher")?));
     }
     let lines = entry.list("lines")?.iter().map(Value::as_str);
     let text = lines

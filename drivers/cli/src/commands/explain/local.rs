@@ -54,7 +54,7 @@ const EXPORTS: &[Row] = &[
     [
         "signed_tally",
         "a publisher's signed list of the facts that it has sent; it is no loss",
-        "keep the line, because tidings verify --complete needs it",
+        "keep the line, because tidings verify finds missing facts with it",
     ],
 ];
 

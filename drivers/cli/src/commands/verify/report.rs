@@ -25,6 +25,7 @@ type Terms<'a> = BTreeMap<(RealmId, NodeId), &'a Term>;
 
 pub(super) struct Style<'a> {
     pub(super) filter: &'a str,
+    pub(super) has_last_values: bool,
     pub(super) is_terminal: bool,
 }
 
@@ -54,7 +55,8 @@ impl Style<'_> {
                 count(report.unsequenced)
             ));
         }
-        let lacking = report.ranges.iter().filter(|range| range.lacks_start);
+        let ranges = report.ranges.iter();
+        let lacking = ranges.filter(|range| range.lacks_start && !self.has_last_values);
         let lacking = lacking.map(|range| describe_lacking_start(range, &terms));
         lines.extend(self.list("warning", lacking));
         let warnings = report.remarks.iter().map(|it| warning(it, &names));
@@ -178,7 +180,7 @@ fn describe_lacking_start(range: &SequenceRange, terms: &Terms<'_>) -> String {
         last => format!("numbers 1 to {last}"),
     };
     format!(
-        "warning: the file lacks {numbers} of {}, although that run began after the file's first fact. that is a loss, unless the export began with --last",
+        "warning: the file lacks {numbers} of {}, which may have expired or precede the demanded time",
         sequence(range, terms)
     )
 }

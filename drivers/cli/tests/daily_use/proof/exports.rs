@@ -1,8 +1,8 @@
 //! What `verify --complete` claims about a signed export.
 
 use serde_json::Value;
-use tidings::WallMs;
 use tidings::tally::Proof;
+use tidings::{NodeId, WallMs};
 use tidings_common::json::{Verifier, VerifyError};
 
 use super::{REPLAY, notices};
@@ -22,10 +22,11 @@ fn export(site: &Site, topics: &[&str], filter: &str) -> String {
 }
 
 /// The proof of the one publisher, whether or not the lines pass.
-fn claim(lines: &str) -> Option<Proof> {
+fn claim(app: NodeId, lines: &str) -> Option<Proof> {
     match Verifier::new()
-        .any_publisher()
+        .publishers([app])
         .complete("demo/**")
+        .complete_until(WallMs::new(0))
         .verify(lines.as_bytes())
     {
         Ok(report) => report.proofs.first().copied(),
@@ -38,7 +39,8 @@ fn claim(lines: &str) -> Option<Proof> {
 #[ignore = "slow"]
 fn no_subset_of_an_export_is_called_complete_for_a_time_in_which_it_lacks_a_fact() {
     let site = Site::new();
-    site.keygen("app");
+    let app = site.keygen("app").parse().unwrap();
+    let claim = |lines: &str| claim(app, lines);
     let whole = export(&site, &["demo/a", "demo/b", "demo/a"], "demo/**");
     let is_signed = |line: &&str| line.contains(r#""signed":"#) || line.contains("signed_tally");
     let lines = Vec::from_iter(whole.split_inclusive('\n').filter(is_signed));
@@ -76,7 +78,7 @@ fn the_topics_and_the_realm_come_from_the_command_and_never_from_the_file() {
     site.write("narrow", &narrow);
     site.write("other", export(&site, &[], "other/none"));
     site.write("edited", narrow.replacen(&app, &site.keygen("stranger"), 1));
-    let verify = |flags: &str| site.start(&format!("verify --from {app} --complete {flags}"));
+    let verify = |flags: &str| site.start(&format!("verify --from {app} --complete=1h {flags}"));
     verify("narrow --topics demo/a").exits(0);
     verify("narrow")
         .exits(1)

@@ -127,12 +127,9 @@ fn each_deletion_from_a_log_fails_the_replay_and_its_export() {
             .site
             .start(&format!("{read} {REPLAY} --json --signed"));
         realm.site.write("export", export.exits(code).out());
-        let line =
-            format!("verify export --config auditor/node.toml --from invited --complete{when}");
-        (
-            realm.site.read("export"),
-            realm.site.start(&line).exits(code),
-        )
+        let (when, app) = (if when.is_empty() { "=1h" } else { when }, realm.id("app"));
+        let verify = realm.verify(&format!("export --complete{when} --require {app}"));
+        (realm.site.read("export"), verify.exits(code))
     };
     let (whole, verified) = check(&realm, "", 0);
     assert!(

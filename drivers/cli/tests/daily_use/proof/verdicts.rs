@@ -8,19 +8,14 @@ use crate::daily_use::site::{Process, Site, is_available};
 const ONLINE: &str = "--config auditor/node.toml --from invited";
 
 impl Realm {
-    fn id(&self, name: &str) -> String {
-        let id = self.site.start(&format!("id {name}/node.key")).exits(0);
-        id.out().trim().into()
-    }
-
     #[track_caller]
-    fn export(&self, file: &str, flags: &str, code: i32) -> String {
+    pub(super) fn export(&self, file: &str, flags: &str, code: i32) -> String {
         let read = self.read(&format!("{REPLAY} --json --signed {flags}"));
         self.site.write(file, read.exits(code).out());
         self.site.read(file)
     }
 
-    fn verify(&self, words: &str) -> Process {
+    pub(super) fn verify(&self, words: &str) -> Process {
         self.site.start(&format!("verify {ONLINE} {words}"))
     }
 }
@@ -29,7 +24,7 @@ fn now() -> String {
     tidings_common::formats::times::utc(wall())
 }
 
-fn without(export: &str, part: &str) -> String {
+pub(super) fn without(export: &str, part: &str) -> String {
     export
         .split_inclusive('\n')
         .filter(|line| !line.contains(part))
@@ -46,7 +41,8 @@ fn a_new_outbox_has_its_own_message_and_both_of_its_flags_pass() {
     realm.publish("a", "opened\n");
     let february = realm.export("february", "--resume at", 1);
     let app = realm.id("app");
-    let failed = realm.verify("february january --complete").exits(1);
+    let demand = format!("--complete=1h --require {app}");
+    let failed = realm.verify(&format!("february january {demand}")).exits(1);
     let log = failed
         .logged(&format!("app ({app}): it has used a new outbox"))
         .err();
@@ -56,7 +52,7 @@ fn a_new_outbox_has_its_own_message_and_both_of_its_flags_pass() {
         .unwrap();
     for flag in [from, &format!("--new-outbox {app}")] {
         let out = realm
-            .verify(&format!("february january --complete {flag}"))
+            .verify(&format!("february january {demand} {flag}"))
             .exits(0)
             .out();
         assert_eq!(out.matches("): complete on ").count(), 2, "{out}");
@@ -70,7 +66,7 @@ fn a_new_outbox_has_its_own_message_and_both_of_its_flags_pass() {
     realm
         .site
         .write("short", without(&january, "refunded").trim_end());
-    let short = realm.verify(&format!("short february --complete --new-outbox {app}"));
+    let short = realm.verify(&format!("short february {demand} --new-outbox {app}"));
     short
         .exits(1)
         .logged(&format!("a tally of app ({app}) lists numbers 2 to 2"));
@@ -93,7 +89,7 @@ fn a_new_outbox_has_its_own_message_and_both_of_its_flags_pass() {
 
 #[test]
 #[ignore = "slow"]
-fn a_replaced_key_passes_online_and_its_theft_is_named_to_whoever_lists_it() {
+fn a_replaced_key_passes_online_and_its_theft_fails_a_check_that_lists_it() {
     let realm = Realm::start(Site::new());
     realm.publish("a", "paid\n");
     let old = realm.id("app");
@@ -117,9 +113,11 @@ fn a_replaced_key_passes_online_and_its_theft_is_named_to_whoever_lists_it() {
         .exits(0);
     let listed = ONLINE.replace("invited", &format!("{old} --from {}", realm.id("next")));
     let verify = realm.site.start(&format!("verify whole {listed}"));
-    verify
-        .exits(0)
-        .logged(&format!("the key of app ({old}) was stolen"));
+    let stolen = format!("app ({old}) may have been stolen");
+    verify.exits(1).logged(&stolen);
+    let open = ONLINE.replace("invited", "open");
+    let verify = realm.site.start(&format!("verify whole {open}")).exits(0);
+    verify.logged(&format!("the key of app ({old}) was stolen"));
 }
 
 #[test]
@@ -204,7 +202,10 @@ fn a_terminal_gets_a_summary_and_a_pipe_every_range() {
     }
     node.finish().unwrap();
     realm.export("export", "", 0);
-    let piped = realm.verify("export --complete --topics demo/acme --save-keys keys");
+    let demand = format!("--complete=1h --require {}", realm.id("app"));
+    let piped = realm.verify(&format!(
+        "export {demand} --topics demo/acme --save-keys keys"
+    ));
     let piped = piped
         .exits(0)
         .logged("warning: no fact matches --topics")
@@ -248,7 +249,8 @@ fn a_fleets_failure_names_the_sensor_with_a_refused_fact_and_a_step_that_works()
     realm.export("fleet", "", 0);
     let pump = format!("unproven: pump ({}): ", realm.id("pump"));
 
-    let log = realm.verify(&format!("fleet {demand}")).exits(1).err();
+    let fleet = format!("fleet --require {}", names.map(|it| realm.id(it)).join(","));
+    let log = realm.verify(&format!("{fleet} {demand}")).exits(1).err();
     let first = log.lines().next().unwrap();
     assert!(first.contains(&pump), "{log}");
     assert!(first.contains("facts still waited in its outbox"), "{log}");
@@ -257,7 +259,7 @@ fn a_fleets_failure_names_the_sensor_with_a_refused_fact_and_a_step_that_works()
         "{log}"
     );
     let step = first.rsplit(' ').next().unwrap();
-    realm.verify(&format!("fleet {step}")).exits(0);
+    realm.verify(&format!("{fleet} {step}")).exits(0);
     let replay = format!("{}{demand} {REPLAY}", READ.trim_end_matches("--complete"));
     let replay = realm.site.start(&replay).exits(1);
     replay.logged(&pump).logged("tidings outbox status");

@@ -169,7 +169,8 @@ fn the_audit_recipe_works_on_a_slow_link() {
 
     let export = realm.read("desk/far", &format!("{HISTORY} --complete --json --signed"));
     realm.site.write("audit.jsonl", export.exits(0).out());
-    let verify = "verify audit.jsonl --from invited --complete";
+    let pump = realm.run("id pump/node.key");
+    let verify = format!("verify audit.jsonl --from invited --complete=1h --require {pump}");
     realm.run(&format!(
         "{verify} --config desk/far --save-keys audit.keys"
     ));

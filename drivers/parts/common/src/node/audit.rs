@@ -177,6 +177,20 @@ impl Audit {
         self
     }
 
+    /// Applies [`Verifier::last`] if the export has last values.
+    pub fn last(mut self, has_last_values: bool) -> Self {
+        if has_last_values {
+            self.verifier = self.verifier.last();
+        }
+        self
+    }
+
+    /// Whether [`run`](Self::run) would fail with [`VerifyError::WeakDemand`]. A caller can then
+    /// name its own options, before it waits for the network.
+    pub fn has_weak_demand(&self) -> bool {
+        self.verifier.has_weak_demand()
+    }
+
     /// The settings of the node that [`run`](Self::run) needs, if it needs one.
     ///
     /// # Errors

@@ -10,11 +10,11 @@ use crate::life::*;
 use crate::properties::Part;
 
 #[test]
-fn only_tallies_reveal_a_missing_start_end_or_sequence() {
+fn only_a_demand_reveals_a_missing_start_or_sequence_in_the_first_minutes() {
     let mut life = Life::new();
     let mut outbox = life.deploy(1, 3);
     life.run(&mut outbox, 1);
-    for removed in [1, 3, 6] {
+    for removed in [1, 6] {
         let short = life.without(&[removed]);
         assert_eq!(verdict(Verifier::new().any_publisher(), &short), "passes");
         assert_eq!(verdict(complete(), &short), "skipped starts_late");
@@ -26,7 +26,7 @@ fn only_tallies_reveal_a_missing_start_end_or_sequence() {
 }
 
 #[test]
-fn only_a_demanded_time_reveals_that_the_newest_facts_and_tallies_are_withheld() {
+fn only_a_recent_time_reveals_that_the_newest_facts_and_tallies_are_withheld() {
     let mut life = Life::new();
     let mut outbox = life.deploy(1, 1);
     life.run(&mut outbox, 1);

@@ -242,11 +242,20 @@ pub(crate) fn term_line(record: &Record) -> String {
         + "\n"
 }
 
-pub(crate) fn complete() -> Verifier {
+pub(crate) fn trusting() -> Verifier {
     Verifier::new()
         .any_publisher()
         .trust(realm(), key_id(&key(REALM_SEED)))
-        .complete("**")
+}
+
+/// The weakest demand for the first publisher.
+pub(crate) fn complete() -> Verifier {
+    complete_for(1)
+}
+
+/// Every proof of this publisher reaches the demanded time.
+pub(crate) fn complete_for(seed: u8) -> Verifier {
+    trusting().require(id(seed)).complete_until(START)
 }
 
 /// The terms of the stations, and the time up to which those are current.
@@ -291,7 +300,6 @@ pub(crate) fn verdict_online(verifier: Verifier, text: &str, terms: &[Record]) -
         Fault::Loss(other) => other.code().text(),
         Fault::NewOutbox { .. } => "new_outbox",
         Fault::LeftUnproved { .. } => "left_unproved",
-        Fault::NoSuccessor(_) => "no_successor",
         Fault::HeldBack { .. } => "held_back",
         Fault::Overdue { .. } => "overdue",
     };

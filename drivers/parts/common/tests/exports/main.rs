@@ -5,4 +5,5 @@
 mod guarantees;
 mod life;
 mod properties;
+mod unasked;
 mod verdicts;

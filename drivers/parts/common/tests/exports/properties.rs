@@ -205,17 +205,6 @@ impl Part<'_> {
         !self.0.is_empty() && !has_hole && !notices.iter().any(|it| it.is_loss())
     }
 
-    /// Whether a publisher appears only with facts on other topics. It then looks like a colleague
-    /// without tallies, who must pass. `guarantees.rs` tests that limit.
-    fn has_bystander(&self, publisher: NodeId, filter: &str) -> bool {
-        let mut own = self
-            .0
-            .iter()
-            .filter(|line| line.publisher == publisher)
-            .peekable();
-        own.peek().is_some() && own.all(|line| matches!(&line.content, Content::Fact(it) if !topic::matches(filter, &it.topic)))
-    }
-
     /// The outbox whose tally ends a proof.
     fn outbox_of(&self, proof: &Proof) -> WallMs {
         self.0
@@ -262,8 +251,9 @@ fn try_subsets(events: &[Event], from: usize) -> BTreeSet<WallMs> {
         });
         for (filter, from) in [("demo/a", None), ("**", from)] {
             let (demand, file) = (Demand { from, until }, text(kept.0.iter().copied()));
-            let (passes, proofs) = match verify_online(demanding(filter, demand), &file, &app.terms)
-            {
+            let keys = (1..=app.seed()).map(id);
+            let verifier = keys.fold(demanding(filter, demand), Verifier::require);
+            let (passes, proofs) = match verify_online(verifier, &file, &app.terms) {
                 Ok(report) => (true, report.proofs),
                 Err(VerifyError::Incomplete { proofs, .. }) => (false, proofs),
                 Err(_) => continue,
@@ -278,8 +268,7 @@ fn try_subsets(events: &[Event], from: usize) -> BTreeSet<WallMs> {
                 .filter(|(_, it)| topic::matches(filter, &it.topic))
             {
                 assert!(!is_proved(line), "{subset:b} on {filter}: {proofs:?}");
-                let is_demanded =
-                    Some(line.date) > from && !kept.has_bystander(line.publisher, filter);
+                let is_demanded = Some(line.date) > from;
                 if passes && is_demanded && !kept.passes_live(filter, demand) {
                     newly_hidden.insert(line.outbox);
                 }

@@ -186,8 +186,8 @@ fn a_member_that_left_before_the_demanded_time_needs_no_lookup_unless_it_is_requ
     let (from, until) = (life.wait(DAY), life.wait(DAY));
     life.run(&mut new, 1);
     let text = term_line(&term(1, &[START, left], left)) + &life.export();
-    let month = || complete().complete_from(from).complete_until(until);
-    assert_eq!(verdict(month().require(id(2)), &text), "passes");
+    let month = || complete_for(2).complete_from(from).complete_until(until);
+    assert_eq!(verdict(month(), &text), "passes");
     assert_eq!(verdict(month().require(id(1)), &text), "ends_early");
 }
 
@@ -203,8 +203,8 @@ fn a_stale_term_does_not_excuse_a_member_whose_tallies_show_that_it_has_returned
     let until = life.wait(DAY);
     life.run(&mut other, 1);
     let text = term_line(&term(1, &[START, left], left)) + &life.export();
-    let month = complete().complete_from(from).complete_until(until);
-    assert_eq!(verdict(month.require(id(2)), &text), "ends_early");
+    let month = complete_for(2).complete_from(from).complete_until(until);
+    assert_eq!(verdict(month, &text), "ends_early");
 }
 
 #[test]
@@ -223,11 +223,8 @@ fn a_former_member_must_have_closed_shortly_before_it_left() {
         assert_eq!(check(strong(), removed), "left_unproved");
         assert_eq!(check(strong().new_outbox(id(1)), removed), "passes");
     }
-    assert_eq!(check(complete().complete_until(life.now), &[]), "passes");
-    assert_eq!(
-        check(complete().complete_until(life.now), &[6, 7, 8]),
-        "no_successor"
-    );
+    assert_eq!(check(strong().require(id(2)), &[]), "passes");
+    assert_eq!(check(strong().require(id(2)), &[6, 7, 8]), "no_tally");
     let all = &[0, 1, 2, 3, 4, 5];
     assert_eq!(check(strong().new_outbox(id(1)), all), "no_tally");
     assert_eq!(check(strong().complete_from(left), all), "passes");
@@ -241,7 +238,8 @@ fn a_publisher_without_tallies_matters_only_within_the_topics() {
     let on = |filter| complete().complete(filter);
     assert_eq!(verdict(on("demo/*"), &life.export()), "no_tally");
     assert_eq!(verdict(on("demo/a"), &life.export()), "passes");
-    assert_eq!(verdict(on("demo/a"), &life.without(&[0, 1, 2])), "no_tally");
+    let untallied = life.without(&[0, 1, 2]);
+    assert_eq!(verdict(on("demo/a"), &untallied), "no_tally no_tally");
     let report = on("demo").verify(life.export().as_bytes()).unwrap();
     assert_eq!(report.remarks[0], Remark::NoTopic);
 }

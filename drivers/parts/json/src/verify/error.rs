@@ -12,7 +12,7 @@ use super::findings::Findings;
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum VerifyError {
-    /// A line is invalid, or numbers are missing before it.
+    /// A line is invalid, or reveals that numbers are missing.
     #[non_exhaustive]
     Line {
         /// The line, counted from 1. It is 0 if no single line is at fault.
@@ -34,6 +34,9 @@ pub enum VerifyError {
         #[doc(hidden)]
         findings: Box<Findings>,
     },
+    /// [`complete`](super::Verifier::complete) was called without a time or without a publisher.
+    /// This says nothing about the file.
+    WeakDemand,
     /// The input holds no fact, so it proves nothing.
     NoFacts,
     /// The input cannot be read.
@@ -60,6 +63,9 @@ impl fmt::Display for VerifyError {
                 f.write_str("it is not proved complete")?;
                 losses.iter().take(1).try_for_each(|it| write!(f, ". {it}"))
             }
+            Self::WeakDemand => f.write_str(
+                "complete needs a time and the publishers, or the newest facts or a whole publisher could be missing. call complete_until, and require for each publisher",
+            ),
             Self::NoFacts => f.write_str("it holds no facts, so it proves nothing"),
             Self::Read(error) => write!(f, "{error}. check the path and its permissions"),
             Self::TemporaryFile(error) => write!(

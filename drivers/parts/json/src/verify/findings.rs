@@ -31,8 +31,6 @@ pub enum Fault {
     /// The proof ends early, although the publisher has signed a later tally `at` this time.
     /// Something still waited in its outbox, so further tallies alone do not help.
     HeldBack { proof: Proof, at: WallMs },
-    /// Only former members have proofs, such as this one, and none reaches the demanded time.
-    NoSuccessor(Proof),
     /// The tally of these facts is overdue. `last` is the date of the newest one.
     Overdue {
         publisher: NodeId,
@@ -90,9 +88,9 @@ impl Fault {
             Self::NewOutbox { proof, .. } => {
                 (proof.publisher, UnprovenReason::BrokenChain, Some(proof))
             }
-            Self::HeldBack { proof, .. }
-            | Self::LeftUnproved { proof, .. }
-            | Self::NoSuccessor(proof) => (proof.publisher, UnprovenReason::EndsEarly, Some(proof)),
+            Self::HeldBack { proof, .. } | Self::LeftUnproved { proof, .. } => {
+                (proof.publisher, UnprovenReason::EndsEarly, Some(proof))
+            }
             Self::Overdue { publisher, .. } => (publisher, UnprovenReason::NoTally, None),
         };
         Notice::Unproven {

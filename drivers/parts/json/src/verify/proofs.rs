@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use tidings::tally::{Fate, Range, Received, Signed};
-use tidings::wire::Publication;
 use tidings::{NodeId, RealmId, topic};
 
 use super::Report;
@@ -53,14 +52,11 @@ impl Proofs {
     pub(super) fn add_tally(
         &mut self,
         line: u64,
-        tally: &Publication<'_>,
+        realm: RealmId,
+        signed: &Signed,
     ) -> Result<(), VerifyError> {
-        self.check_realm(line, tally.realm)?;
-        let signed = Signed::of(tally)
-            .ok_or_else(|| VerifyError::at(line, "its signed bytes are no valid tally"))?;
-        self.tallies
-            .add(&signed)
-            .map_err(VerifyError::TemporaryFile)
+        self.check_realm(line, realm)?;
+        self.tallies.add(signed).map_err(VerifyError::TemporaryFile)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -118,7 +114,6 @@ impl Proofs {
             let left_at = terms.left_at(realm, *publisher, required, tallied_until);
             verdict.judge_publisher(*publisher, left_at);
         }
-        verdict.judge_succession();
         let judged = verdict.judge_unlisted(filter, sequences);
         judged.map_err(VerifyError::TemporaryFile)?;
         Ok(faults)

@@ -11,6 +11,7 @@ use std::ops::Range;
 
 use tempfile::SpooledTempFile;
 use tidings::inbound::lane::is_owed_from_one;
+use tidings::tally::Demand;
 use tidings::wire::Publication;
 use tidings::{NodeId, RealmId, WallMs};
 
@@ -42,9 +43,9 @@ pub struct SequenceRange {
     pub first: u64,
     /// The highest number.
     pub last: u64,
-    /// Whether `first` is above 1, although the sequence began more than five minutes after the
-    /// file's first fact. The lower numbers are then missing, unless the export left them out, as
-    /// one of last values does.
+    /// Whether `first` is above 1, although the publisher's run began more than five minutes after
+    /// the file did. Such a range passes only with [`last`](super::Verifier::last), if its first
+    /// fact has a time to live, or if the lower numbers precede the demanded time.
     pub lacks_start: bool,
 }
 
@@ -59,12 +60,56 @@ pub(super) enum Arrival {
 
 pub(super) type SequenceKey = (RealmId, String, NodeId, u64);
 
+/// Numbers that a file should have.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Missing {
+    /// The line of the fact that follows them, or of the tally that lists them.
+    pub(super) line: u64,
+    /// The lowest and the highest.
+    pub(super) numbers: (u64, u64),
+    pub(super) sequence: SequenceKey,
+    pub(super) place: Place,
+}
+
+/// Where numbers are missing from their sequence.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Place {
+    Start,
+    Middle,
+    End,
+}
+
+impl Missing {
+    pub(super) fn into_error(self, terms: &Terms) -> VerifyError {
+        let (realm, topic, publisher, _) = self.sequence;
+        let numbers = match self.numbers {
+            (first, last) if first == last => format!("number {first} is"),
+            (first, last) => format!("numbers {first} to {last} are"),
+        };
+        let of = format!("on {topic:?} from {publisher}");
+        let why = match self.place {
+            Place::Start => format!(
+                "{numbers} missing before it, {of}, although that run began after the file's first fact. if the export began with last values, pass --last, or the option last of a library"
+            ),
+            Place::Middle => format!("{numbers} missing before it, {of}"),
+            Place::End => format!("{numbers} missing, {of}, although this line's tally lists that"),
+        };
+        VerifyError::Line {
+            line: self.line,
+            why,
+            term: terms.newest(realm, publisher).cloned().map(Box::new),
+        }
+    }
+}
+
 /// Consecutive numbers that appeared in ascending order.
 struct Span {
     /// The line of its first number.
     line: u64,
     /// The date of its first number.
     published_at: WallMs,
+    /// Whether its first number has a time to live. A replay omits such facts once they expire.
+    has_ttl: bool,
     length: u64,
     /// The file offsets of its extents. Extent `n` holds 2^n digests.
     extents: Vec<u64>,
@@ -82,8 +127,10 @@ pub(super) struct Sequences {
     spans: usize,
     gaps: usize,
     digests: Digests,
-    /// The date of the file's first fact.
+    /// The time from which the file should have every run from its start.
     began_at: Option<WallMs>,
+    /// The earliest date among the facts of each run, on any topic.
+    runs: BTreeMap<(RealmId, NodeId, u64), WallMs>,
 }
 
 impl Default for Sequences {
@@ -93,6 +140,7 @@ impl Default for Sequences {
             spans: 0,
             gaps: 0,
             began_at: None,
+            runs: BTreeMap::new(),
             digests: Digests {
                 file: SpooledTempFile::new(SPOOL_BYTES),
                 end: 0,
@@ -110,10 +158,16 @@ impl Sequences {
         digest: &Digest,
     ) -> Result<Arrival, VerifyError> {
         let (seq, published_at) = (publication.seq, publication.published_at);
-        self.began_at.get_or_insert(published_at);
+        // Joined exports may be out of order. A later line counts only with its expiry, because a
+        // station may have stored its fact until then.
+        let began_at = self.began_at.get_or_insert(published_at);
+        *began_at = publication.expires_at().min(*began_at);
         let Some(epoch) = publication.epoch.filter(|_| !publication.one) else {
             return Ok(Arrival::Unsequenced);
         };
+        let run = (publication.realm, publication.publisher, epoch);
+        let earliest = self.runs.entry(run).or_insert(published_at);
+        *earliest = published_at.min(*earliest);
         let key = (
             publication.realm,
             publication.topic.to_owned(),
@@ -148,6 +202,7 @@ impl Sequences {
                 spans.entry(seq).or_insert(Span {
                     line,
                     published_at,
+                    has_ttl: publication.ttl_ms.is_some(),
                     length: 0,
                     extents: Vec::new(),
                 })
@@ -179,6 +234,15 @@ impl Sequences {
             first = first.max(start + span.length);
         }
         (first <= last).then_some((first, last))
+    }
+
+    /// The numbers up to `last` that follow the file's highest of a sequence, unless they precede
+    /// the demanded time or the file has nothing of that sequence.
+    pub(super) fn lacking_end(&self, key: &SequenceKey, last: u64) -> Option<(u64, u64)> {
+        let Sequence { spans, listed } = self.sequences.get(key)?;
+        let (first, span) = spans.last_key_value()?;
+        let missing = listed.earlier_end.max(first + span.length);
+        (missing <= last).then_some((missing, last))
     }
 
     /// The publisher of each sequence whose topic is `wanted`.
@@ -226,39 +290,44 @@ impl Sequences {
         Ok(())
     }
 
-    /// Fails at the earliest line that follows a hole, unless that precedes the demanded time.
-    pub(super) fn check_holes(&self, terms: &Terms) -> Result<(), VerifyError> {
-        let holes = self
-            .sequences
-            .iter()
-            .flat_map(|(key, Sequence { spans, listed })| {
-                let pairs = spans.iter().zip(spans.iter().skip(1));
-                pairs.filter_map(move |((first, span), (next, after))| {
-                    let missing = first + span.length;
-                    (missing < *next && listed.earlier_end < *next).then_some((
-                        after.line,
-                        missing,
-                        next - 1,
-                        key,
-                    ))
+    /// Finds the earliest line that follows a hole, unless that precedes the demanded time.
+    pub(super) fn first_hole(&self) -> Option<Missing> {
+        let holes = self.sequences.iter().flat_map(|(key, sequence)| {
+            let Sequence { spans, listed } = sequence;
+            let pairs = spans.iter().zip(spans.iter().skip(1));
+            pairs.filter_map(move |((first, span), (next, after))| {
+                let missing = first + span.length;
+                (missing < *next && listed.earlier_end < *next).then(|| Missing {
+                    line: after.line,
+                    numbers: (missing, next - 1),
+                    sequence: key.clone(),
+                    place: Place::Middle,
                 })
-            });
-        if let Some((line, first, last, (realm, topic, publisher, _))) = holes.min() {
-            let numbers = match first == last {
-                true => format!("number {first} is"),
-                false => format!("numbers {first} to {last} are"),
-            };
-            let why = format!("{numbers} missing before it, on {topic:?} from {publisher}");
-            let term = terms.newest(*realm, *publisher).cloned().map(Box::new);
-            return Err(VerifyError::Line { line, why, term });
-        }
-        Ok(())
+            })
+        });
+        holes.min()
+    }
+
+    /// Finds the earliest line that follows a lost start. Numbers that may have expired are not
+    /// lost, and those before the demanded time do not count.
+    pub(super) fn first_lost_start(&self, demand: Demand) -> Option<Missing> {
+        let starts = self.sequences.iter().filter_map(|(key, sequence)| {
+            let (&lowest, span) = sequence.spans.first_key_value()?;
+            let is_earlier =
+                sequence.listed.earlier_end >= lowest || demand.starts_after(span.published_at);
+            (self.lacks_start(key, lowest) && !span.has_ttl && !is_earlier).then(|| Missing {
+                line: span.line,
+                numbers: (1, lowest - 1),
+                sequence: key.clone(),
+                place: Place::Start,
+            })
+        });
+        starts.min()
     }
 
     /// The range of each sequence. One with holes has several.
     pub(super) fn ranges(&self) -> Vec<SequenceRange> {
         let mut ranges = Vec::<SequenceRange>::with_capacity(self.sequences.len());
-        let began_at = self.began_at.unwrap_or_default();
         for (key, sequence) in &self.sequences {
             for (index, (&first, span)) in sequence.spans.iter().enumerate() {
                 let (is_lowest, last) = (index == 0, first + span.length - 1);
@@ -270,7 +339,6 @@ impl Sequences {
                     continue;
                 }
                 let (realm, topic, publisher, epoch) = key.clone();
-                let is_owed = is_owed_from_one(epoch, Some(span.published_at), began_at);
                 ranges.push(SequenceRange {
                     realm,
                     topic,
@@ -278,11 +346,18 @@ impl Sequences {
                     epoch,
                     first,
                     last,
-                    lacks_start: is_lowest && first > 1 && is_owed,
+                    lacks_start: is_lowest && self.lacks_start(key, first),
                 });
             }
         }
         ranges
+    }
+
+    /// Whether the file should have the numbers below `lowest`. An epoch can be ahead of its
+    /// publisher's clock, so a run has begun by its earliest date at the latest.
+    fn lacks_start(&self, (realm, _, publisher, epoch): &SequenceKey, lowest: u64) -> bool {
+        let earliest = self.runs.get(&(*realm, *publisher, *epoch)).copied();
+        lowest > 1 && is_owed_from_one(*epoch, earliest, self.began_at.unwrap_or_default())
     }
 }
 
@@ -340,6 +415,7 @@ mod tests {
         let mut spans = [0, 1, 2].map(|line| Span {
             line,
             published_at: WallMs::new(0),
+            has_ttl: false,
             length: 0,
             extents: Vec::new(),
         });

@@ -37,6 +37,8 @@ pub(super) struct Terms {
     pub(super) realm_keys: BTreeMap<RealmId, KeyId>,
     /// Whether each fact needs a term that covers its date.
     pub(super) are_required: bool,
+    /// Whether a fact fails after the theft of its key, even if it needs no term.
+    pub(super) refuses_thefts: bool,
     publishers: Vec<Publisher>,
     places: BTreeMap<(RealmId, NodeId), usize>,
     /// The line, the date and the publisher's place for each fact, as three big-endian numbers.
@@ -61,6 +63,7 @@ impl Default for Terms {
         Self {
             realm_keys: BTreeMap::new(),
             are_required: false,
+            refuses_thefts: false,
             publishers: Vec::new(),
             places: BTreeMap::new(),
             dates: BufWriter::new(SpooledTempFile::new(SPOOL_BYTES)),
@@ -106,7 +109,7 @@ impl Terms {
             };
         };
         self.publishers[place].is_active = true;
-        if self.are_required {
+        if self.are_required || self.refuses_thefts {
             let entry = [line, publication.published_at.as_millis(), place as u64];
             let written = (self.dates).write_all(entry.map(u64::to_be_bytes).as_flattened());
             written.map_err(VerifyError::TemporaryFile)?;
@@ -149,17 +152,13 @@ impl Terms {
         Ok(())
     }
 
-    /// Fetches the current terms, and judges every fact if terms are required. Returns the newest
-    /// term of each publisher. A fetched one is among those only if terms are required.
+    /// Fetches the current terms, and judges the dates of the facts. Returns the newest term of
+    /// each publisher. A fetched one is among those only if terms are required.
     pub(super) fn finish<L: Lookups>(&mut self, lookups: &mut L) -> Result<Vec<Record>, L::Error> {
-        if !self.are_required {
-            let in_file = self.active_terms().cloned().collect();
-            self.fetch(lookups)?;
-            return Ok(in_file);
-        }
+        let in_file = (!self.are_required).then(|| self.active_terms().cloned().collect());
         self.fetch(lookups)?;
         self.judge().map_err(VerifyError::TemporaryFile)??;
-        Ok(self.active_terms().cloned().collect())
+        Ok(in_file.unwrap_or_else(|| self.active_terms().cloned().collect()))
     }
 
     fn fetch<L: Lookups>(&mut self, lookups: &mut L) -> Result<(), L::Error> {
@@ -187,7 +186,7 @@ impl Terms {
         active.filter_map(|known| Some(&known.terms.as_ref()?.0))
     }
 
-    /// The stolen keys whose facts were accepted without regard to the theft.
+    /// The stolen keys whose facts were accepted without the need for a term.
     pub(super) fn thefts(&self) -> impl Iterator<Item = Remark> {
         let is_stolen = |record: &&Record| record.term().is_some_and(|it| it.stolen_at.is_some());
         let unjudged = self.active_terms().filter(|_| !self.are_required);
@@ -237,7 +236,7 @@ impl Terms {
             let [line, date, place] = entry.map(u64::from_be_bytes);
             let publisher = self.publishers.get(place as usize);
             let publisher = publisher.ok_or(io::ErrorKind::InvalidData)?;
-            if let Err(why) = publisher.check(WallMs::new(date)) {
+            if let Err(why) = publisher.check(WallMs::new(date), self.are_required) {
                 return Ok(Err(VerifyError::at(line, why)));
             }
         }
@@ -263,12 +262,20 @@ impl Publisher {
         }
     }
 
-    fn check(&self, date: WallMs) -> Result<(), String> {
+    /// Without `needs_term`, only a theft refuses the date.
+    fn check(&self, date: WallMs, needs_term: bool) -> Result<(), String> {
         let node = self.node;
         let Some((_, TermDraft { term, .. })) = &self.terms else {
-            return Err(format!("its publisher {node} {NO_TERM}"));
+            return match needs_term {
+                true => Err(format!("its publisher {node} {NO_TERM}")),
+                false => Ok(()),
+            };
         };
-        term.check(date).map_err(|reason| {
+        let verdict = term.check(date);
+        if !needs_term && verdict != Err(SourceRefusal::Stolen) {
+            return Ok(());
+        }
+        verdict.map_err(|reason| {
             let who = term.name.as_ref();
             let who = who.map_or_else(|| node.to_string(), |name| format!("{name} ({node})"));
             match reason {

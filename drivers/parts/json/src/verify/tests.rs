@@ -158,13 +158,24 @@ fn a_conflicting_publication_fails_and_fills_no_hole() {
     );
 }
 
+/// A smaller epoch would be taken for one that a subscriber has made up.
+const START: u64 = 1_790_000_000_000;
+
+/// The first line of a file that begins at `START`, from a run that began long before.
+fn opening() -> String {
+    line_with(1, 9, "paid", |draft| {
+        draft.published_at = WallMs::new(START);
+    })
+}
+
+/// Puts a draft into the run that `began`, and dates it. Both times count from `START`.
+fn in_run(draft: &mut Draft<'_>, began: u64, published_at: u64) {
+    draft.epoch = Some((START + began) * 1000);
+    draft.published_at = WallMs::new(START + published_at);
+}
+
 #[test]
 fn a_range_lacks_its_start_only_if_its_run_began_five_minutes_after_the_first_fact() {
-    // A smaller epoch would be taken for one that a subscriber has made up.
-    const START: u64 = 1_790_000_000_000;
-    let earlier = line_with(1, 9, "paid", |draft| {
-        draft.published_at = WallMs::new(START);
-    });
     for (began, published_at, first, lacks_start) in [
         (300_001, 300_001, 51, true),
         (300_001, 300_001, 1, false),
@@ -172,14 +183,45 @@ fn a_range_lacks_its_start_only_if_its_run_began_five_minutes_after_the_first_fa
         // The epoch is ahead of its publisher's clock.
         (900_000, 300_000, 51, false),
     ] {
-        let later = line_with(1, first, "paid", |draft| {
-            draft.epoch = Some((START + began) * 1000);
-            draft.published_at = WallMs::new(START + published_at);
-        });
-        let ranges = verify(&format!("{earlier}{later}")).unwrap().ranges;
-        let found = Vec::from_iter(ranges.iter().map(|range| range.lacks_start));
+        let later = line_with(1, first, "paid", |draft| in_run(draft, began, published_at));
+        let text = opening() + &later;
+        match lacks_start {
+            true => fails(&text, "line 2: numbers 1 to 50 are missing before it"),
+            false => assert_eq!(verify(&text).unwrap().facts, 2),
+        }
+        let report = Verifier::new()
+            .any_publisher()
+            .last()
+            .verify(text.as_bytes());
+        let found = Vec::from_iter(report.unwrap().ranges.iter().map(|it| it.lacks_start));
         assert_eq!(found, [false, lacks_start], "{began} {published_at}");
     }
+}
+
+#[test]
+fn a_run_begins_at_the_earliest_date_among_its_facts_on_any_topic() {
+    let later = opening() + &line_with(1, 51, "paid", |draft| in_run(draft, 900_000, 600_000));
+    fails(&later, "line 2: numbers 1 to 50 are missing");
+    let earlier = line_with(1, 4, "paid", |draft| {
+        in_run(draft, 900_000, 1000);
+        draft.topic = "demo/b";
+    });
+    assert_eq!(verify(&(later + &earlier)).unwrap().facts, 3);
+}
+
+#[test]
+fn the_start_of_a_sequence_with_a_time_to_live_may_have_expired() {
+    let brief = line_with(1, 51, "paid", |draft| {
+        in_run(draft, 600_000, 900_000);
+        draft.ttl_ms = Some(1000);
+    });
+    assert!(verify(&(opening() + &brief)).unwrap().ranges[1].lacks_start);
+}
+
+#[test]
+fn a_fact_that_was_stored_late_does_not_move_the_beginning_of_a_file() {
+    let running = line_with(1, 51, "paid", |draft| in_run(draft, 400_000, 900_000));
+    assert_eq!(verify(&(running + &opening())).unwrap().facts, 2);
 }
 
 #[test]

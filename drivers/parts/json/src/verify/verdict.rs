@@ -115,19 +115,6 @@ impl Verdict<'_> {
         }
     }
 
-    /// If a new key has replaced a former member's, a station could hide everything from the new
-    /// one. So unless the caller has named the publishers, at least one proof must reach the
-    /// required time.
-    pub(super) fn judge_succession(&mut self) {
-        let last = self.report.proofs.iter().max_by_key(|proof| proof.until);
-        if let Some(last) = last.filter(|last| Some(last.until) < self.required.demand.until)
-            && self.required.publishers.is_empty()
-            && self.faults.first.is_empty()
-        {
-            self.faults.push(Fault::NoSuccessor(*last));
-        }
-    }
-
     /// Counts the facts that no tally lists. The verifier has no clock, so it accepts such a fact
     /// only if one of its publisher's chains ends at about the fact's date. Otherwise its tally is
     /// overdue.

@@ -52,11 +52,6 @@ impl Names {
                 utc(*at),
                 until = utc(proof.until)
             ),
-            Fault::NoSuccessor(proof) => format!(
-                "unproven: {}: it has left, and no other proof reaches the demanded time, so a new key may be hidden (ends_early). if it has no successor, pass --require {}",
-                self.of(proof.publisher),
-                proof.publisher
-            ),
             Fault::Overdue {
                 publisher,
                 facts,
@@ -113,7 +108,7 @@ fn describe_theft(term: &Term) -> String {
         None => "any of its facts".to_owned(),
     };
     format!(
-        "the key of {} was stolen, so a thief may have signed {facts}. --from invited refuses those",
+        "the key of {} was stolen, so a thief may have signed {facts}. only --from open accepts those",
         named(term)
     )
 }

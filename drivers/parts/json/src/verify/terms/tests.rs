@@ -114,6 +114,24 @@ fn a_newer_term_judges_every_fact_wherever_it_stands() {
 }
 
 #[test]
+fn a_listed_key_fails_from_the_date_of_its_theft_and_needs_no_membership() {
+    let mut issuer = Issuer::new();
+    issuer.admit(10);
+    let stolen = issuer.report_theft(12, 14);
+    let listed = || trusting().publishers([key(1).node_id()]);
+    let before = fact(1, DAY) + &fact(2, 11 * DAY);
+    let after = before.clone() + &fact(3, 12 * DAY);
+    assert_eq!(run(listed(), &after).unwrap().facts, 3);
+    fails(run(listed(), &(term(&stolen) + &after)), 4, "(stolen)");
+    let fetched = listed().verify_with(after.as_bytes(), &mut Stations(vec![stolen.clone()]));
+    fails(fetched.map_err(|error| error.to_string()), 3, "(stolen)");
+    for (verifier, text) in [(listed(), before), (trusting(), after)] {
+        let report = run(verifier, &(term(&stolen) + &text)).unwrap();
+        assert_eq!(report.remarks, [Remark::Stolen(stolen.clone())]);
+    }
+}
+
+#[test]
 fn a_fact_in_a_pause_between_two_memberships_fails() {
     let mut issuer = Issuer::new();
     let first = term(&issuer.admit(10));
