@@ -1,7 +1,7 @@
 //! What `verify` refuses without `--complete`, and which honest exports it still passes.
 
-use super::verdicts::without;
-use super::{READ, Realm};
+use super::Realm;
+use super::verdicts::{ONLINE, without};
 use crate::common::raw_publisher::wall;
 use crate::daily_use::site::Site;
 
@@ -49,20 +49,21 @@ fn honest_parts_of_a_history_pass_and_last_values_do_with_their_flag() {
     let realm = realm.restart(|site| site.shift("+30m"));
     realm.publish("b", "four\nfive\n");
     let export = |filter: &str, start: &str| {
-        let read = READ.replace("demo/acme/**", filter);
-        let read = format!("{read} --complete-from 0s {start} --until-now --json --signed");
+        let read = format!("sub {filter} {ONLINE} {start} --until-now --json --signed");
         let export = realm.site.start(&read).exits(0).out();
         realm.site.write("export", &export);
         export
     };
 
-    let later = export("demo/acme/**", &format!("--since {since}"));
+    let tallied = "--complete --complete-from 0s --since";
+    let later = export("demo/acme/**", &format!("{tallied} {since}"));
     assert!(later.contains("signed_tally") && !later.contains(r#""one""#));
     realm.verify("export").exits(0);
     realm.site.write("short", without(&later, r#""four""#));
     realm.verify("short").exits(1).logged("number 1 is missing");
 
-    assert!(export("demo/acme/b", "--since start").contains("signed_tally"));
+    let narrow = export("demo/acme/b", &format!("{tallied} start"));
+    assert!(narrow.contains("signed_tally"));
     realm.verify("export").exits(0);
 
     export("demo/acme/**", "--last");

@@ -5,7 +5,7 @@ use super::{READ, REPLAY, Realm, UP};
 use crate::common::raw_publisher::wall;
 use crate::daily_use::site::{Process, Site, is_available};
 
-const ONLINE: &str = "--config auditor/node.toml --from invited";
+pub(super) const ONLINE: &str = "--config auditor/node.toml --from invited";
 
 impl Realm {
     #[track_caller]
