@@ -1,10 +1,13 @@
 //! Parses the times that flags such as `--since` and `--until` take, which are ages, RFC 3339
 //! dates or Unix times.
 
-use jiff::civil::Time;
+use std::time::Duration;
+
+use jiff::civil::{Date, Time};
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
 use tidings::{Start, WallMs};
+use tidings_text::check_duration_units;
 
 use super::parse;
 
@@ -24,13 +27,9 @@ pub(crate) fn parse_until(text: &str, now: u64) -> Result<WallMs, String> {
 
 /// `advice` begins the message for a text that is neither an age nor a time.
 fn parse_past(text: &str, now: u64, advice: &str) -> Result<WallMs, String> {
-    let text = text.trim().to_ascii_uppercase();
-    let age = parse::long_duration(&text).map(|age| {
-        // A start at 0 would not report what the retention has removed.
-        now.saturating_sub(age.as_millis().try_into().unwrap_or(u64::MAX))
-            .max(1)
-    });
-    match parse_time(&text).or_else(|| age.ok()) {
+    // A start at 0 would not report what the retention has removed.
+    let age = parse_span(text)?.map(|age| now.saturating_sub(millis(age)).max(1));
+    match parse_time(text).or(age) {
         Some(time) if time <= now => Ok(WallMs::new(time)),
         Some(_) => Err("that is in the future. a time without an offset is in UTC".into()),
         None => Err(format!(
@@ -41,20 +40,62 @@ fn parse_past(text: &str, now: u64, advice: &str) -> Result<WallMs, String> {
 
 /// Reads a delay or a time that is not before `now`, in Unix milliseconds.
 pub(crate) fn parse_future(text: &str, now: u64) -> Result<WallMs, String> {
-    let text = text.trim().to_ascii_uppercase();
-    let delay = parse::long_duration(&text).ok();
-    let later =
-        delay.map(|delay| now.saturating_add(delay.as_millis().try_into().unwrap_or(u64::MAX)));
-    match parse_time(&text).or(later) {
+    let later = parse_span(text)?.map(|delay| now.saturating_add(millis(delay)));
+    match parse_time(text).or(later) {
         Some(time) if time >= now => Ok(WallMs::new(time)),
         Some(_) => Err("that is in the past. a time without an offset is in UTC".into()),
         None => Err("write a delay such as 1h, or a time such as 2026-12-01T08:00:00Z".into()),
     }
 }
 
+/// An age or a delay, if the text is one. Fails if its writer may have meant something else.
+fn parse_span(text: &str) -> Result<Option<Duration>, String> {
+    let text = text.trim();
+    check_duration_units(text)?;
+    if looks_like_date(text) {
+        return Err(format!(
+            "that is ambiguous. write a date with hyphens, as in 2026-12-01, or seconds as {text}s"
+        ));
+    }
+    Ok(parse::long_duration(text).ok())
+}
+
+fn millis(span: Duration) -> u64 {
+    span.as_millis().try_into().unwrap_or(u64::MAX)
+}
+
+/// Whether the text is a year, a month, a day or a time of this century without its separators.
+/// Ten or thirteen digits are a Unix time.
+fn looks_like_date(text: &str) -> bool {
+    if !is_digits(text) {
+        return false;
+    }
+    let is_date =
+        |year: &str, month: &str, day: &str| match (year.parse(), month.parse(), day.parse()) {
+            (Ok(year @ 2001..=2099), Ok(month), Ok(day)) => Date::new(year, month, day).is_ok(),
+            _ => false,
+        };
+    match text.len() {
+        4 => is_date(text, "1", "1"),
+        6 => is_date(&text[..4], &text[4..], "1"),
+        8 | 12 | 14 => {
+            let (first, second, last) = (&text[..2], &text[2..4], &text[4..8]);
+            is_date(&text[..4], &text[4..6], &text[6..8])
+                || is_date(last, first, second)
+                || is_date(last, second, first)
+        }
+        _ => false,
+    }
+}
+
+fn is_digits(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
 /// A date or a Unix time, in Unix milliseconds.
 fn parse_time(text: &str) -> Option<u64> {
-    parse_unix_time(text).or_else(|| parse_date(text))
+    let text = text.trim().to_ascii_uppercase();
+    parse_unix_time(&text).or_else(|| parse_date(&text))
 }
 
 /// A number that is a time from 2001 to 2096 in seconds, milliseconds or microseconds. Any other
@@ -65,11 +106,19 @@ fn parse_unix_time(text: &str) -> Option<u64> {
     Some(millis.find(|millis| (1e12..4e12).contains(millis))? as u64)
 }
 
-/// An RFC 3339 time or date in Unix milliseconds. One without an offset is in UTC.
+/// An RFC 3339 time or date in Unix milliseconds. One without an offset is in UTC. The offset may
+/// follow a space, as it does in the output of git, and may be the word `UTC`.
 fn parse_date(text: &str) -> Option<u64> {
-    let pieces = Pieces::parse(text).ok()?;
-    // Eight digits are a number of seconds. A zone's name would need a database of zones.
-    if !text.contains('-') || pieces.time_zone_annotation().is_some() {
+    let joined = match text.rsplit_once(' ') {
+        Some((time, "UTC" | "Z")) => format!("{}Z", time.trim_end()),
+        Some((time, offset)) if offset.starts_with(['+', '-']) => {
+            [time.trim_end(), offset].concat()
+        }
+        _ => text.to_owned(),
+    };
+    let pieces = Pieces::parse(&joined).ok()?;
+    // Digits alone are a number of seconds. A zone's name would need a database of zones.
+    if is_digits(text) || pieces.time_zone_annotation().is_some() {
         return None;
     }
     let time = pieces.time().unwrap_or(Time::MIN);
@@ -114,7 +163,7 @@ mod tests {
         }
         for (text, time) in [
             ("90", NOON - 90_000),
-            ("20260101", NOON - 20_260_101_000),
+            ("31536000", NOON - 31_536_000_000),
             ("9999999999", 1),
         ] {
             assert_eq!(parse_until(text, NOON), Ok(WallMs::new(time)), "{text}");

@@ -42,8 +42,7 @@
 //! - An exporter's `config` can override its topic with `queue_on_full` and `ack_propagation`.
 //! - A receiver without a `subscription` uses broadcast.
 //! - A section without a value has its defaults.
-//! - The duration `2M` means two months, and `#`, `+` and `>` are plain names in a filter. `apply`
-//!   logs a warning for each of these.
+//! - `#`, `+` and `>` are plain names in a filter, so `apply` logs a warning for them.
 
 mod check;
 mod cycles;

@@ -4,6 +4,18 @@ use std::time::Duration;
 
 pub use humantime::DurationError;
 
+/// Refuses the unit `M`, which means months to some people and minutes to others.
+///
+/// # Errors
+/// The text has that unit. The message says what to write instead.
+pub fn check_duration_units(text: &str) -> Result<(), &'static str> {
+    let mut units = text.split(|char: char| !char.is_alphabetic());
+    match units.any(|unit| unit == "M") {
+        true => Err("the unit M is ambiguous; write min or months"),
+        false => Ok(()),
+    }
+}
+
 /// Parses a duration such as `1h 30m`. It passes one term at a time to `humantime`, and adds them.
 ///
 /// # Errors

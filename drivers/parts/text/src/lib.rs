@@ -16,7 +16,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 #[cfg(feature = "durations")]
-pub use duration::{DurationError, parse_duration};
+pub use duration::{DurationError, check_duration_units, parse_duration};
 pub use encodings::Reader;
 pub use number::grouped;
 use zeroize::Zeroize;

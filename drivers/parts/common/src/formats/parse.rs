@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use tidings::{KeyId, NodeId, topic};
-use tidings_text::{DurationError, grouped, parse_duration};
+use tidings_text::{DurationError, check_duration_units, grouped, parse_duration};
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
@@ -18,7 +18,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 
 /// A [`duration`] that may exceed a year, such as `7y`.
 pub fn long_duration(text: &str) -> Result<Duration, String> {
-    // In upper case, `humantime` would read `5M` as months.
+    check_duration_units(text)?;
     let mut text = ungrouped(text).to_lowercase();
     if !text.contains(char::is_alphabetic) {
         text.push('s');
@@ -147,7 +147,8 @@ mod tests {
             ("1h", 3_600_000),
             ("8760h", 31_536_000_000),
             ("1.5", 1500),
-            ("5M", 300_000),
+            ("5MIN", 300_000),
+            ("5MS", 5),
             ("2 min", 120_000),
             ("1m30s", 90_000),
             ("1,500ms", 1500),
@@ -162,6 +163,8 @@ mod tests {
             "1,5s",
             "0,500s",
             "1h30",
+            "5M",
+            "1h 5 M",
             "99999999999999999999",
             "99999999999h",
             "18446744073709551615s 1000ms",

@@ -2,10 +2,11 @@
 //! key.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Deserializer};
 
-use super::duration::{self, Written};
+use super::duration;
 use crate::{AckMode, Mode, OnFull, OnLag, TopicOptions, Tracking};
 
 const QUEUE_CAPACITY: usize = 128;
@@ -97,9 +98,7 @@ impl Topic {
             Acks::All => AckMode::All,
             Acks::AtLeast(count) => AckMode::AtLeast(count),
         };
-        options.redelivery_delay = redelivery
-            .delay
-            .map_or(options.redelivery_delay, |delay| delay.value);
+        options.redelivery_delay = redelivery.delay.unwrap_or(options.redelivery_delay);
         options.max_attempts = redelivery.max_attempts.unwrap_or(options.max_attempts);
         if let Some(capacity) = redelivery.dead_letter_capacity {
             options.dead_letter_capacity = capacity;
@@ -112,8 +111,7 @@ impl Topic {
         let (acks, defaults) = (&self.policies.ack_propagation, Tracking::default());
         let tracking = Tracking::new(
             acks.max_in_flight.unwrap_or(defaults.max_in_flight),
-            acks.timeout
-                .map_or(defaults.timeout, |timeout| timeout.value),
+            acks.timeout.unwrap_or(defaults.timeout),
         );
         let on_full = exporter.and_then(|exporter| exporter.queue_on_full);
         let mode = exporter.and_then(|exporter| exporter.ack_propagation);
@@ -176,7 +174,7 @@ pub(super) struct AckPropagation {
     pub(super) mode: Propagation,
     pub(super) max_in_flight: Option<usize>,
     #[serde(deserialize_with = "duration::read")]
-    pub(super) timeout: Option<Written>,
+    pub(super) timeout: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -191,7 +189,7 @@ pub(super) enum Propagation {
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Redelivery {
     #[serde(deserialize_with = "duration::read")]
-    pub(super) delay: Option<Written>,
+    pub(super) delay: Option<Duration>,
     pub(super) max_attempts: Option<u32>,
     pub(super) dead_letter_capacity: Option<usize>,
 }

@@ -176,24 +176,18 @@ fn with_delay(text: &str) -> String {
 }
 
 #[test]
-fn a_capital_m_means_months_and_gets_a_hint() {
-    const MONTH: u64 = 2_630_016;
-    for (text, seconds, has_hint) in [
-        ("2M", 2 * MONTH, true),
-        ("1h 2M", 2 * MONTH + 3600, true),
-        ("2 M", 2 * MONTH, true),
-        ("2months", 2 * MONTH, false),
-        ("2m", 120, false),
-    ] {
-        let (wiring, log) = load_with_log(&with_delay(text));
-        let delay = wiring.global["t"].topic().options().redelivery_delay;
-        assert_eq!(delay, Duration::from_secs(seconds), "{text}");
-        let hint = "topics.t.policies.redelivery.delay: M means months";
-        assert_eq!(log.contains(hint), has_hint, "{text}: {log}");
+fn a_capital_m_is_refused_as_ambiguous() {
+    for text in ["2M", "1h 2M", "2 M"] {
+        let why = refusal(&with_delay(text));
+        assert!(why.contains("write min or months"), "{text}: {why}");
     }
     let yaml = "groups: {g: {topics: {t: {policies: {ack_propagation: {timeout: 2M}}}}}}";
-    let (_, log) = load_with_log(yaml);
-    assert!(log.contains("groups.g.topics.t.policies.ack_propagation.timeout: M"));
+    assert!(refusal(yaml).contains("ambiguous"));
+    for (text, seconds) in [("2months", 2 * 2_630_016), ("2min", 120), ("2m", 120)] {
+        let wiring = load(&with_delay(text));
+        let delay = wiring.global["t"].topic().options().redelivery_delay;
+        assert_eq!(delay, Duration::from_secs(seconds), "{text}");
+    }
 }
 
 #[test]
