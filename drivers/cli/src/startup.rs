@@ -6,6 +6,7 @@ pub(crate) mod backbone;
 pub(crate) mod failure;
 mod kept_values;
 pub(crate) mod logs;
+pub(crate) mod new_logs;
 pub(crate) mod node;
 pub(crate) mod outbox;
 pub(crate) mod runtime;

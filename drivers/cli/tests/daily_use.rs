@@ -1,6 +1,7 @@
 //! The command as people use it: in pipes, under supervisors, and with files from other systems.
 #![cfg(target_os = "linux")]
 
+mod ages;
 mod alerts;
 mod anycasts;
 mod audits;

@@ -51,11 +51,11 @@ const SUMMARIES: [Summary; 4] = [
                 "websocket",
                 "Also accept nodes over WebSocket, for browsers",
             ),
-            ("keep", "How long to keep the history, such as demo=30d"),
+            ("keep", "How long to keep the history, such as 30d"),
             ("keep-last", "Keep the last value of these topics for ever"),
         ],
         examples: [
-            "tidings up team --group demo/acme",
+            "tidings up team --group demo/acme --keep 7d",
             "tidings up team --listen tls://0.0.0.0:7400",
         ],
     },

@@ -15,18 +15,22 @@ mod peers;
 mod reload;
 mod reports;
 
+use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use tidings_store::internal::RECORDS_FILE;
 use tidings_store::{RecordStore, RecordStoreHealth};
 use tidings_tokio::{StationServer, StationServerBuilder};
 
 use super::monitor::Monitor;
 use super::monitor::snapshot::{Observed, rejected_connections};
+use super::up::untrusted::is_relay_file;
 use crate::files::keyfile;
 use crate::settings::station::{DEFAULT_LISTEN, StationPart};
 use crate::startup::backbone::Health;
+use crate::startup::new_logs;
 use crate::startup::node::{CLOSE_AFTER_SIGNAL, counter};
 use crate::startup::station::{NO_MESH_KEY, key_file, start};
 use crate::terminal::exit::{Exit, Failure, print};
@@ -92,6 +96,10 @@ impl RunningStation {
         #[cfg(unix)]
         {
             settings.limits.links = open_files::make_room(configured_links);
+        }
+        // `up` has checked its logs already, because it opens the record store itself.
+        if args.private_realm.is_none() {
+            check_logs(&args, &settings)?;
         }
         let key_file = key_file(&settings)?;
         let key = keyfile::load_or_generate(key_file.as_deref())?;
@@ -184,6 +192,17 @@ impl RunningStation {
         }
         log(totals);
     }
+}
+
+/// Asks for the age of a new log, except in a drill on a copy, and on a relay. The settings of a
+/// relay come from `tidings up`, so it also follows them if they drop an unused realm.
+fn check_logs(args: &StationArgs, settings: &StationPart) -> Result<(), Failure> {
+    let is_relay = args.config.as_deref().is_some_and(is_relay_file);
+    if is_relay {
+        new_logs::remove_unused(settings)?;
+    }
+    let is_drill = |data: &Path| args.alone && data.join(RECORDS_FILE).exists();
+    new_logs::check_folder(settings, |data, _| is_relay || is_drill(data))
 }
 
 /// Drains the station. Its waits for subscribers and for the disk can add up to more than the

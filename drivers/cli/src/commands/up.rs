@@ -9,6 +9,7 @@
 //! invitations need, and runs the services until a signal. A run with `--alone` is a *drill*, which
 //! tries out a copy of a folder. It saves no flags, and its services use no other station.
 
+mod ages;
 mod backbone;
 pub(super) mod folder;
 pub(super) mod last_start;
@@ -49,6 +50,7 @@ use crate::settings::config::Config;
 use crate::settings::keep::KeepKeys;
 use crate::settings::prepared;
 use crate::settings::station::StationPart;
+use crate::startup::new_logs;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
 use crate::terminal::signals::Shutdown;
@@ -65,6 +67,7 @@ const KEY_STORE_TIMEOUT: Duration = Duration::from_secs(30);
     mut_arg("listen", |arg| arg.help("Where to listen, in this run and later ones: tls://HOST:PORT, or tcp://HOST:PORT for this host only [default: tcp://127.0.0.1:7400]")),
     mut_arg("websocket", |arg| arg.help("Also accept nodes over WebSocket, for browsers, in this run and later ones, such as on 127.0.0.1:7402")),
     mut_arg("sealed", |arg| arg.help("Refuse unsealed publications on these topics too; repeatable; a new folder then seals only them and its group [default: the whole realm]")),
+    mut_arg("keep", |arg| arg.value_name("[REALM=]AGE").help("How long to keep the history of the group's realm or of another, such as 30d or forever; repeatable; a new folder needs it")),
     mut_arg("key", |arg| arg.help("The station's key file [default: DIR/station.key]")),
     mut_arg("admit", |arg| arg.help("Who may subscribe and publish in a realm, or in all others; repeatable [default: members in the group's realm, and none elsewhere]"))
 )]
@@ -88,16 +91,17 @@ pub(crate) struct UpArgs {
 }
 
 /// Runs `tidings up`.
-pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
-    let (folder, mut flags) = (Folder::new(args.dir.clone()), args.station.clone());
+pub(crate) async fn run(mut args: UpArgs) -> Result<Exit, Failure> {
+    let folder = Folder::new(args.dir.clone());
     let config = folder.station_file();
-    if flags.config.replace(config.clone()).is_some() {
+    if args.station.config.replace(config.clone()).is_some() {
         return Err(Failure::usage(format!(
             "cannot use --config: up reads {}. put the settings there",
             config.display()
         )));
     }
-    let (realm, _lock) = setup::prepare(&folder, &args)?;
+    let (realm, _lock) = setup::prepare(&folder, &mut args)?;
+    let mut flags = args.station.clone();
     let saved = Config::load_or_default(Some(&config))?.station;
     if !flags.alone {
         keep_ports(&mut flags, &saved);
@@ -107,6 +111,9 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     let (mut settings, mut stored) = (flags.clone().into_settings()?, Vec::new());
     let mut store = None;
     if let Some(data) = &settings.admission.data {
+        let has_run = folder.operator()?.is_some_and(|it| !it.stations.is_empty());
+        let kept = saved.keep.realms();
+        new_logs::check_folder(&settings, |_, name| has_run && kept.contains_key(name))?;
         lost_data::check(&folder, data, &settings.keep)?;
         (store, stored) = store_revocations(&realm, data)?;
     } else {
@@ -230,7 +237,8 @@ fn save_settings(
         station_file::save_keep_last(folder, flags, saved).unwrap_or_else(warn);
         station_file::save_keep_keys(folder, settings.keep_keys, saved).unwrap_or_else(warn);
     }
-    last_start::note(folder, settings, retention(realm, server)).unwrap_or_else(warn);
+    let logs = server.status().kept;
+    last_start::note(folder, settings, retention(realm, server), &logs).unwrap_or_else(warn);
     setup::save_address(folder, realm, &local_address(server), has_backbone)
 }
 

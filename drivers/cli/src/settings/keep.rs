@@ -29,9 +29,8 @@ pub(super) const NOT_ON_BACKBONE: &str = "a backbone cannot keep last values bey
 
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct KeepSettings {
-    /// Store a realm's publications in the --data folder or on the backbone, such as demo,
-    /// demo=7d or demo=forever; repeatable [default age: 24h, 7d in a new folder of up, or the
-    /// log's longer one]
+    /// Store a realm's publications in the --data folder or on the backbone, such as demo=7d or
+    /// demo=forever; repeatable; a new log needs the age [default: the log's own, at least 24h]
     #[arg(long, value_name = "REALM[=AGE]", value_parser = parse_kept)]
     pub(crate) keep: Vec<Kept>,
     /// The size limit of a kept realm [default: 4GiB or the log's larger one, and no limit on a
@@ -83,7 +82,7 @@ impl KeepSettings {
         ] {
             if is_given && self.is_empty() && !has_backbone {
                 return Err(Failure::usage(format!(
-                    "cannot use {flag}: no realm is kept. add --keep REALM"
+                    "cannot use {flag}: no realm is kept. add --keep REALM=AGE"
                 )));
             }
         }
@@ -124,7 +123,7 @@ impl KeepSettings {
             let why = if has_backbone {
                 NOT_ON_BACKBONE.to_owned()
             } else if !self.realms().contains_key(name) {
-                format!("their realm is not kept. add --keep {name}")
+                format!("their realm is not kept. add --keep {name}=AGE")
             } else {
                 continue;
             };
@@ -158,10 +157,7 @@ impl KeepSettings {
             let old = saved.get(name);
             old.is_none_or(|old| old.unwrap_or(default) < age.unwrap_or(default))
         });
-        let entries = realms.into_iter().map(|(name, age)| match age {
-            Some(age) => format!("{name}={}", age_text(age)),
-            None => name.to_owned(),
-        });
+        let entries = realms.into_iter().map(|(name, age)| kept_text(name, age));
         entries.collect()
     }
 
@@ -185,6 +181,32 @@ impl KeepSettings {
         let realms = self.keep.iter().map(|(name, age)| (name.as_str(), *age));
         realms.collect()
     }
+
+    /// The age for a new log. Unlike in [`realms`](Self::realms), a flag without an age does not
+    /// hide that of the file.
+    pub(crate) fn first_age(&self, realm: &str) -> Option<Duration> {
+        let mut entries = self.keep.iter().rev().filter(|(name, _)| name == realm);
+        entries.find_map(|(_, age)| *age)
+    }
+
+    /// The kept realms for which neither a flag nor the file states an age.
+    pub(crate) fn without_age(&self) -> Vec<&str> {
+        let names = self.realms().into_keys();
+        Vec::from_iter(names.filter(|name| self.first_age(name).is_none()))
+    }
+}
+
+/// An entry of the setting `keep`.
+pub(crate) fn kept_text(name: &str, age: Option<Duration>) -> String {
+    match age {
+        Some(age) => format!("{name}={}", age_text(age)),
+        None => name.to_owned(),
+    }
+}
+
+/// Whether a word in the place of a realm's name was probably meant as an age, valid or not.
+pub(crate) fn reads_as_age(word: &str) -> bool {
+    word.eq_ignore_ascii_case("forever") || parse::long_duration(&word.to_lowercase()).is_ok()
 }
 
 /// `humantime` would turn a number of days into months and their odd remainder.
@@ -197,7 +219,7 @@ pub(crate) fn age_text(age: Duration) -> String {
     }
 }
 
-fn parse_kept(text: &str) -> Result<Kept, String> {
+pub(crate) fn parse_kept(text: &str) -> Result<Kept, String> {
     let (name, age) = match text.rsplit_once('=') {
         Some((name, age)) => (name.trim(), Some(parse_age(age)?)),
         None => (text.trim(), None),

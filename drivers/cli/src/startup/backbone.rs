@@ -3,6 +3,7 @@
 //! streams against what the folder remembers of them.
 
 mod limits;
+mod new_streams;
 pub(crate) mod past;
 
 use tidings_nats::BackboneError;
@@ -35,14 +36,16 @@ pub(super) async fn start(
     }
     let (keep, host) = (&station.keep, station.host.as_ref());
     let mut past = host.map_or_else(|| Ok(Past::default()), |host| past::recall(host, keep))?;
-    let started = async {
-        let backbone = settings.build()?.wait_for_nats(true).report_to(health);
-        start_after(limits::apply(backbone, keep, host), &mut past, builder).await
-    };
-    let server = started.await.map_err(|error| match error {
+    let explain = |error| match error {
         BackboneError::Station(error) => start_failure(&error),
         other => refuse(&other.to_string()),
-    })?;
+    };
+    let backbone = settings.build().map_err(explain)?.wait_for_nats(true);
+    let backbone = limits::apply(backbone, keep, host);
+    let absent = new_streams::find(&backbone, keep).await;
+    let backbone = new_streams::check(backbone, &absent.map_err(explain)?, keep, &past)?;
+    let started = start_after(backbone.report_to(health), &mut past, builder);
+    let server = started.await.map_err(explain)?;
     if let Some(host) = host {
         limits::warn_of_narrower(keep, host, &server.status().kept);
         if let Err(failure) = past::remember(host, keep, past) {

@@ -25,14 +25,13 @@ pub(super) fn open(
     folder: &Path,
     keep: &KeepSettings,
 ) -> Result<Vec<(LogStore, Retention)>, Failure> {
-    // This comes first, so that a mistyped name leaves no log behind.
-    check_all_are_kept(folder, keep)?;
     let realms = keep.realms().into_iter();
     let logs = realms.map(|(name, age)| open_one(folder, name, age, keep));
     logs.collect()
 }
 
-fn check_all_are_kept(folder: &Path, keep: &KeepSettings) -> Result<(), Failure> {
+/// Call this before any log is created, so that a mistyped name leaves none behind.
+pub(super) fn check_all_are_kept(folder: &Path, keep: &KeepSettings) -> Result<(), Failure> {
     let kept = Vec::from_iter(keep.realms().into_keys().map(RealmId::of_name));
     match realms_in(folder).iter().find(|it| !kept.contains(it)) {
         Some(&realm) => Err(Failure::usage(format!(
@@ -54,6 +53,8 @@ fn open_one(
     let mut store = LogStore::open(folder, RealmId::of_name(name)).map_err(refuse)?;
     let contents = store.contents();
     let mut retention = contents.default_retention();
+    let is_new = contents.retention().is_none() && contents.extent.last == 0;
+    let age = age.or_else(|| keep.first_age(name).filter(|_| is_new));
     retention.age = age.unwrap_or(retention.age);
     retention.bytes = keep.bytes().unwrap_or(retention.bytes);
     let refuses = keep.refuses_when_full();

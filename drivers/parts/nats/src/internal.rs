@@ -1,8 +1,11 @@
 //! Exposes what the `tidings` command needs to back up, upload and restore JetStream streams, and
 //! to detect lost history at startup. It is unstable, and not part of the public interface.
 
+mod absence;
+
 use tidings_tokio::{StationServer, StationServerBuilder};
 
+pub use self::absence::{AbsentLogs, absent_logs};
 pub use crate::bookmark::{Bookmark, Lack, LocalLog, Past, RealmPast, restore_name};
 pub use crate::claim::{Claim, save_name};
 pub use crate::download::{Download, LogDownload};

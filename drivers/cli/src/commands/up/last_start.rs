@@ -6,14 +6,15 @@
 
 use std::fs;
 
-use tidings::store::Retention;
+use tidings::RealmId;
+use tidings::store::{KeptRealm, Retention};
 use toml_edit::{Array, DocumentMut, Item, Table, Value, value};
 
 use super::folder::{Folder, unwritable, write};
 use super::station_file;
 use crate::files::tomlfile;
 use crate::settings::config::Config;
-use crate::settings::keep::KeepSettings;
+use crate::settings::keep::kept_text;
 use crate::settings::restart;
 use crate::settings::station::{DEFAULT_LISTEN, StationPart};
 use crate::terminal::exit::Failure;
@@ -23,11 +24,13 @@ const HEAD: &str = "\
 # What the last start of tidings up used beyond station.toml. It has no effect on the next start.
 ";
 
-/// Compares the settings in use with those of the file. `retention` is that of the realm's log.
+/// Compares the settings in use with those of the file. `retention` is that of the realm's log,
+/// which is one of `logs`.
 pub(super) fn note(
     folder: &Folder,
     used: &StationPart,
     retention: Option<Retention>,
+    logs: &[KeptRealm],
 ) -> Result<(), Failure> {
     let next = Config::load_or_default(Some(&folder.station_file()))?.station;
     let lost = lost_flags(used, &next);
@@ -38,9 +41,10 @@ pub(super) fn note(
             folder.station_file().display()
         ));
     }
-    let in_file = for_invitations(&next, None).into_iter();
+    let in_file = for_invitations(&next, None, &[]).into_iter();
+    let in_use = for_invitations(used, retention, logs).into_iter();
     let mut table = Table::new();
-    for ((key, used), (_, saved)) in for_invitations(used, retention).into_iter().zip(in_file) {
+    for ((key, used), (_, saved)) in in_use.zip(in_file) {
         if used.to_string() != saved.to_string() {
             table.insert(key, used);
         }
@@ -121,7 +125,11 @@ fn is_retained(key: &str, used: &StationPart, next: &StationPart) -> bool {
 }
 
 /// The settings that flags can change, and that a member or an untrusted station needs.
-fn for_invitations(of: &StationPart, log: Option<Retention>) -> Vec<(&'static str, Item)> {
+fn for_invitations(
+    of: &StationPart,
+    log: Option<Retention>,
+    logs: &[KeptRealm],
+) -> Vec<(&'static str, Item)> {
     let list = |entries: &[String]| value(Array::from_iter(entries));
     let optional = |setting: Option<Value>| setting.map(Item::Value).unwrap_or_default();
     let size = |bytes: u64| Value::from(i64::try_from(bytes).unwrap_or(i64::MAX));
@@ -131,8 +139,13 @@ fn for_invitations(of: &StationPart, log: Option<Retention>) -> Vec<(&'static st
         false => "evict",
     };
     let listener = of.websocket.address.map(|at| at.to_string().into());
+    // The log of an untrusted station is new, so it cannot remember an age that the settings omit.
+    let kept = of.keep.realms().into_iter().map(|(name, age)| {
+        let own = logs.iter().find(|log| log.realm == RealmId::of_name(name));
+        kept_text(name, age.or_else(|| Some(own?.retention.age)))
+    });
     let mut keys = vec![
-        ("keep", list(&of.keep.longer_than(&KeepSettings::default()))),
+        ("keep", list(&Vec::from_iter(kept))),
         (
             "keep_bytes",
             value(size(of.keep.bytes().unwrap_or(log.bytes))),

@@ -17,7 +17,7 @@ use tidings_store::{StateFile, StateFileError, StateFileLock};
 use tidings_tokio::RemovedFile;
 
 use super::folder::{Folder, Realm, unwritable, write};
-use super::{UpArgs, station_file};
+use super::{UpArgs, ages, station_file};
 use crate::commands::distributor::derive_keys;
 use crate::commands::membership::{self, Issuer};
 use crate::files::keyfile;
@@ -28,11 +28,18 @@ use crate::terminal::exit::Failure;
 use crate::terminal::stderr::log;
 use crate::values::realm;
 
-/// Locks the folder for this run, and completes it.
-pub(super) fn prepare(folder: &Folder, args: &UpArgs) -> Result<(Realm, StateFileLock), Failure> {
+/// Locks the folder for this run, and completes it. Gives a bare age in `args` its realm.
+pub(super) fn prepare(
+    folder: &Folder,
+    args: &mut UpArgs,
+) -> Result<(Realm, StateFileLock), Failure> {
     let group = args.group.as_deref();
     if folder.operator()?.is_none() {
-        claim(folder, group)?;
+        let group = check_unused(folder, group)?;
+        // This comes first, so that a refusal leaves no folder behind.
+        ages::resolve(folder, group, &mut args.station)?;
+        ages::first_entry(folder, group, &args.station.keep)?;
+        create_folder(folder)?;
     }
     let lock = StateFile::new(&folder.operator_file()).and_then(|file| file.try_lock());
     let lock = lock.map_err(|error| match error {
@@ -56,6 +63,11 @@ pub(super) fn prepare(folder: &Folder, args: &UpArgs) -> Result<(Realm, StateFil
         _ => folder.realm(&operator)?,
     };
     folder.require(&[folder.station_key(), folder.distributor_key()])?;
+    ages::resolve(folder, &realm.group, &mut args.station)?;
+    let create = |file: &Path| {
+        let kept = ages::first_entry(folder, &realm.group, &args.station.keep)?;
+        station_file::create(file, &realm, args, &kept)
+    };
     let settings = folder.station_file();
     if !settings.exists() {
         // After the first run, the file may have had permissions that a new one would lack.
@@ -63,9 +75,9 @@ pub(super) fn prepare(folder: &Folder, args: &UpArgs) -> Result<(Realm, StateFil
             let why = "station.toml is missing. restore it. a new folder has one to start from, without your permissions";
             return Err(refuse(folder, why));
         }
-        station_file::create(&settings, &realm, args)?;
+        create(&settings)?;
     } else if operator.stations.is_empty() && prepared::is_read_only(&settings) {
-        station_file::create(&prepared::defaults_file(&settings), &realm, args)?;
+        create(&prepared::defaults_file(&settings))?;
     }
     if args.derive_keys {
         derive_keys(&folder.distributor_key())?;
@@ -77,8 +89,8 @@ pub(super) fn prepare(folder: &Folder, args: &UpArgs) -> Result<(Realm, StateFil
     Ok((realm, lock))
 }
 
-/// Creates the folder, unless it has the files of something else.
-fn claim(folder: &Folder, group: Option<&str>) -> Result<(), Failure> {
+/// Fails if the folder has the files of something else. Returns the group, which a new one needs.
+fn check_unused<'a>(folder: &Folder, group: Option<&'a str>) -> Result<&'a str, Failure> {
     let settings = folder.station_file();
     let own = [
         folder.realm_key(),
@@ -105,12 +117,11 @@ fn claim(folder: &Folder, group: Option<&str>) -> Result<(), Failure> {
     if secrets::hide(&folder.to_string()) != folder.to_string() {
         return Err(refuse(folder, "it is an address. name a folder first"));
     }
-    if group.is_none() {
-        return Err(refuse(
-            folder,
-            "it has no realm yet. add a group, such as --group demo/acme",
-        ));
-    }
+    let why = "it has no realm yet. add a group and an age, such as --group demo/acme --keep 7d";
+    group.ok_or_else(|| refuse(folder, why))
+}
+
+fn create_folder(folder: &Folder) -> Result<(), Failure> {
     let mut builder = fs::DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);

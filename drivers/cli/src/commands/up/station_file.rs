@@ -23,14 +23,9 @@ use crate::terminal::exit::Failure;
 use crate::terminal::stderr::log;
 use crate::values::realm;
 
-/// How long a new folder keeps its realm, so that a reader can be away for a weekend.
-const KEEP: &str = "7d";
-
-/// `args` may name another age, which is saved even if it is shorter.
-pub(super) fn create(file: &Path, realm: &Realm, args: &UpArgs) -> Result<(), Failure> {
+/// `kept` is the realm's entry in `keep`.
+pub(super) fn create(file: &Path, realm: &Realm, args: &UpArgs, kept: &str) -> Result<(), Failure> {
     let name = realm::name(None, &realm.group);
-    let age = args.station.keep.realms().get(name).copied().flatten();
-    let age = age.map_or_else(|| KEEP.into(), age_text);
     let text = format!(
         "# The station of tidings up. You may edit it; tidings config example lists all keys.\n\
          [station]\nkey = \"station.key\"\ndata = \"data\"\ntrust = [{}]\nadmit = [{}, \"none\"]\n\
@@ -40,7 +35,7 @@ pub(super) fn create(file: &Path, realm: &Realm, args: &UpArgs) -> Result<(), Fa
          sealed = {}\n",
         quoted(&realm.issuer.public_name()),
         quoted(&format!("{name}=members")),
-        quoted(&format!("{name}={age}")),
+        quoted(kept),
         quoted(&keep_keys_text(args.keep_keys)),
         Array::from_iter(sealed_filters(realm, args)),
     );
@@ -235,7 +230,7 @@ fn remove(station: &mut Item, key: &str) {
 }
 
 /// Changes the table `[station]`. Writes nothing if the file would then prevent a start.
-fn edit(folder: &Folder, change: impl FnOnce(&mut Item)) -> Result<(), Failure> {
+pub(super) fn edit(folder: &Folder, change: impl FnOnce(&mut Item)) -> Result<(), Failure> {
     let file = folder.station_file();
     let refuse = |why: String| {
         Failure::usage(format!(

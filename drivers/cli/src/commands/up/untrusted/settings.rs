@@ -4,6 +4,7 @@
 //! The file is derived from the settings in the folder of `tidings up`.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
 
 use toml_edit::{Array, DocumentMut, Item, Table, Value, value};
 
@@ -108,6 +109,13 @@ impl Untrusted {
         let listener = document.get("station")?.get("websocket")?;
         listener.as_str()?.parse().ok()
     }
+}
+
+/// Whether `invite` has written this configuration file for an untrusted station.
+pub(crate) fn is_relay_file(file: &Path) -> bool {
+    // A pipe has been read already.
+    file.is_file()
+        && tomlfile::read_config(file).is_ok_and(|text| text.starts_with(HEAD.trim_end()))
 }
 
 /// A rented host often does not have its public address itself, so it listens on all.
