@@ -14,6 +14,7 @@ mod leaves;
 mod limits;
 pub(crate) mod nats;
 mod nodes;
+mod plaintext;
 mod realm;
 mod reload;
 mod revocations;

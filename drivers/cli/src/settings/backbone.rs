@@ -27,8 +27,8 @@ pub(crate) const BOOKMARKS_FILE: &str = "streams.json";
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct BackboneSettings {
     // These are validated later, because clap would print an address that contains a password.
-    /// Keep publications in NATS JetStream: nats://HOST:PORT or tls://HOST:PORT; repeatable for
-    /// the servers of one cluster; credentials go in the configuration file
+    /// Keep publications in NATS JetStream: tls://HOST:PORT, or nats://HOST:PORT on loopback;
+    /// repeatable for the servers of one cluster; credentials go in the configuration file
     #[arg(long = "backbone", value_name = "ADDRESS", value_delimiter = ',')]
     pub(crate) servers: Vec<String>,
     /// A realm to serve on the backbone; repeatable; all others are refused
@@ -40,6 +40,9 @@ pub(crate) struct BackboneSettings {
     /// Let publishers sign batches on the backbone; refuses subscribers that cannot verify them
     #[arg(long = "backbone-batch-signatures", id = "backbone_batch_signatures")]
     pub(crate) batch_signatures: bool,
+    /// Allow nats:// beyond loopback, where the network can read topics and unsealed payloads
+    #[arg(long = "backbone-plaintext", id = "backbone_plaintext")]
+    plaintext: bool,
     #[cfg(feature = "backbone")]
     #[arg(skip)]
     connection: nats::Connection,
@@ -74,6 +77,7 @@ impl BackboneSettings {
         }
         self.name = flags.name.or_else(|| self.name.take());
         self.batch_signatures |= flags.batch_signatures;
+        self.plaintext |= flags.plaintext;
     }
 
     /// The backbone's name, unless it is the default.
@@ -90,6 +94,7 @@ impl BackboneSettings {
             self.batch_signatures
                 .then(|| ("batch_signatures", true.into())),
         );
+        keys.extend(self.plaintext.then(|| ("plaintext", true.into())));
         keys
     }
 
@@ -107,6 +112,7 @@ impl BackboneSettings {
             || !self.realms.is_empty()
             || self.name.is_some()
             || self.batch_signatures
+            || self.plaintext
     }
 
     #[cfg(not(feature = "backbone"))]

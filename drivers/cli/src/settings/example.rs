@@ -38,14 +38,15 @@ presence = []                          # "[REALM=]WHO": the members that may ask
 sealed = []                            # filters under which unsealed publications are refused
 
 [station.backbone]                     # keep publications in NATS JetStream, in place of a mesh
-servers = []                           # one cluster, as "nats://HOST:4222" or "tls://HOST:4222"
+servers = []                           # one cluster, as "tls://HOST:4222", or "nats://HOST:4222" on loopback
+plaintext = false                      # allow nats:// beyond loopback, where the network can read topics and unsealed payloads
 realms = []                            # names of the realms to serve; all others are refused
 #name = "default"                      # stations with the same name share streams
 batch_signatures = false               # faster, but refuses subscribers that cannot verify batches
 #replicas = 3                          # of new streams; default: 3 in a cluster, otherwise 1
 #domain = "hub"                        # the JetStream domain; default: that of the connected server
 #creds_file = "nats.creds"             # the login; use only one of these four kinds
-#token_file = "nats.token"             # like a password, it needs TLS beyond loopback
+#token_file = "nats.token"             # like a password, it needs TLS beyond loopback, even with plaintext
 #nkey_file = "nats.nk"
 #user = "tidings"                      # with password_file
 #password_file = "nats.password"

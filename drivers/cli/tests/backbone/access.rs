@@ -168,7 +168,7 @@ fn creds(account: &KeyPair, user: &KeyPair, claims: Value) -> String {
 }
 
 #[test]
-fn a_login_that_can_be_replayed_needs_tls_beyond_loopback() {
+fn a_login_that_can_be_replayed_needs_tls_beyond_loopback_even_with_plaintext() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -190,7 +190,9 @@ fn a_login_that_can_be_replayed_needs_tls_beyond_loopback() {
             (format!("'nats://{remote}', 'tls://{local}'"), false),
             (format!("'{local}', 'localhost:1', '[::1]:1'"), false),
         ] {
-            let flag = config(&format!("servers = [{servers}]\n{key} = 'right'"));
+            let flag = config(&format!(
+                "servers = [{servers}]\nplaintext = true\n{key} = 'right'"
+            ));
             set_secret(&flag, secret);
             let check = run(&["config", "check", flag.trim_start_matches("--config=")]);
             let (log, is_refused) = (stderr(&check), is_replayable && is_exposed);

@@ -245,7 +245,33 @@ fn a_server_that_the_greeting_announces_gets_no_login_without_tls() {
 
 #[test]
 fn a_password_for_loopback_goes_to_no_announced_server() {
-    assert_announced_gets_no_password("nats", "", &config(PASSWORD));
+    let flag = config(&format!("plaintext = true\n{PASSWORD}"));
+    assert_announced_gets_no_password("nats", "", &flag);
+}
+
+#[test]
+fn without_tls_an_announced_server_is_dialled_only_if_plaintext_is_allowed() {
+    for is_allowed in [false, true] {
+        let Some(mut nats) = Nats::start("") else {
+            return;
+        };
+        // Each attempt to reconnect reports whether it has reached the announced server.
+        let (refused, attempts) = mpsc::channel();
+        let dialled = refused.clone();
+        let announced = listen(move |_| dialled.send(true).ok());
+        // 0.0.0.0 is no loopback address, but a station that dials it reaches the listener.
+        let (server, urls) = (nats.address(), [format!("0.0.0.0:{}", announced.port())]);
+        let listed = listen(move |station| match TcpStream::connect(server) {
+            Ok(server) => relay(station, server, &urls),
+            Err(_) => refused.send(false).ok(),
+        });
+        let flags = Vec::from_iter(is_allowed.then_some("--backbone-plaintext"));
+        let _station = Watched::start(&format!("nats://{listed}"), &flags);
+        nats.kill();
+        // The station tries every server that it knows before it repeats one.
+        let is_dialled = (0..5).any(|_| attempts.recv_timeout(TIMEOUT).unwrap());
+        assert_eq!(is_dialled, is_allowed);
+    }
 }
 
 /// Stops the only listed server, after its greeting has announced one without TLS.
@@ -321,11 +347,14 @@ fn servers_without_a_certificate_for_their_address_must_be_listed() {
 
 #[test]
 #[ignore = "slow"]
-fn a_station_without_tls_fails_over_to_an_announced_server() {
+fn a_station_without_tls_fails_over_to_an_announced_server_or_names_the_flag() {
     let Some(mut servers) = Nats::cluster() else {
         return;
     };
-    let station = Watched::start(&servers[0].url(), &["-v"]);
+    let wary = Watched::start(&servers[0].url(), &[]);
+    wary.logs(NO_FAILOVER);
+    wary.logs("--backbone-plaintext");
+    let station = Watched::start(&servers[0].url(), &["-v", "--backbone-plaintext"]);
     servers[0].kill();
     assert_eq!(publish(&station, &["--wait=100s"], "hello").0, 0);
 }

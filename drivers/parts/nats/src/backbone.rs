@@ -63,7 +63,8 @@ pub struct Backbone {
 impl Backbone {
     /// Uses the servers of one NATS cluster, each `nats://HOST:PORT` or `tls://HOST:PORT`.
     ///
-    /// List them all, because a station cannot always use those that the cluster announces.
+    /// List them all, because a station cannot always use those that the cluster announces. Beyond
+    /// loopback, they need TLS or [`allow_plaintext`](Self::allow_plaintext).
     ///
     /// # Errors
     /// [`BackboneError::Setting`] if an address is malformed or contains credentials.
@@ -214,6 +215,16 @@ impl Backbone {
         key: impl Into<PathBuf>,
     ) -> Self {
         self.connection.client_certificate = Some((certificate.into(), key.into()));
+        self
+    }
+
+    /// Whether the station may use servers beyond loopback without TLS. Default `false`.
+    ///
+    /// Anybody on the path can then read topics, members' names and unsealed payloads, so allow
+    /// this only on a private network. Some [`Credentials`] still need TLS. With neither TLS nor
+    /// this setting, the station ignores the servers that a cluster announces.
+    pub fn allow_plaintext(mut self, allow: bool) -> Self {
+        self.connection.allows_plaintext = allow;
         self
     }
 

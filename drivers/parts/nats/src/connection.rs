@@ -22,12 +22,18 @@ pub(crate) const CLIENT_NAME: &str = "tidings station";
 /// The most unread messages of one NATS subscription.
 pub(crate) const SUBSCRIPTION_CAPACITY: usize = 8192;
 
+const PLAINTEXT: BackboneError = BackboneError::Setting(
+    "NATS needs TLS beyond loopback, because topics and unsealed payloads would travel in the clear; write its addresses as tls://HOST:PORT, or on a private network pass --backbone-plaintext (plaintext = true in [station.backbone], Backbone::allow_plaintext in Rust)",
+);
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Connection {
     pub(crate) servers: Vec<ServerAddr>,
     pub(crate) login: Option<Login>,
     pub(crate) root_certificates: Option<PathBuf>,
     pub(crate) client_certificate: Option<(PathBuf, PathBuf)>,
+    /// Whether a server on another host may be used without TLS.
+    pub(crate) allows_plaintext: bool,
     /// Whether the address of a server that was left out has asked for TLS.
     pub(crate) inherits_tls: bool,
     /// Whether TLS begins before the server's greeting, as its `handshake_first` demands.
@@ -123,27 +129,35 @@ impl Connection {
         }
     }
 
-    /// Refuses a login that a listed server on another host would get in the clear. A server that
-    /// demands TLS itself is no protection, because anybody on the path can forge its greeting.
+    /// Refuses a listed server on another host that would get the traffic in the clear, unless
+    /// that is allowed. A login that can be replayed is never allowed. A server that demands TLS
+    /// itself is no protection, because anybody on the path can forge its greeting.
     ///
     /// Also refuses malformed credentials.
     pub(crate) fn check(&self) -> Result<(), BackboneError> {
         if let Some(login) = &self.login {
             login.answer(&[], true)?;
         }
-        match self.reveals_login() && !self.servers.iter().all(is_loopback) {
+        if !self.needs_loopback() || self.servers.iter().all(is_loopback) {
+            return Ok(());
+        }
+        match self.reveals_login() {
             true => Err(NEEDS_TLS),
-            false => Ok(()),
+            false => Err(PLAINTEXT),
         }
     }
 
-    /// Whether the client keeps to its listed servers on loopback. async-nats would send the same
-    /// login to every server that they announce, and those may be on other hosts.
+    /// Whether the client keeps to its listed servers on loopback. Those that they announce may be
+    /// on other hosts, and async-nats can only accept all of them or none.
     pub(crate) fn ignores_announced(&self) -> bool {
-        self.reveals_login() && self.servers.iter().all(is_loopback)
+        self.needs_loopback() && self.servers.iter().all(is_loopback)
     }
 
-    fn reveals_login(&self) -> bool {
+    fn needs_loopback(&self) -> bool {
+        self.reveals_login() || !self.requires_tls() && !self.allows_plaintext
+    }
+
+    pub(crate) fn reveals_login(&self) -> bool {
         !self.requires_tls() && self.login.as_ref().is_some_and(Login::is_replayable)
     }
 

@@ -53,7 +53,10 @@ async fn find_other(
     current: &ServerInfo,
 ) -> Result<(), String> {
     if connection.ignores_announced() {
-        return Err("they would get the login without TLS, so list them as tls://".into());
+        return Err(String::from(match connection.reveals_login() {
+            true => "they would get the login without TLS, so list them as tls://",
+            false => "beyond loopback they need tls://, or --backbone-plaintext",
+        }));
     }
     let pool = client.server_pool().await.map_err(|it| it.to_string())?;
     let mut announced = Vec::from_iter(pool.into_iter().filter(|server| server.is_discovered));

@@ -14,7 +14,7 @@ use crate::BackboneError;
 const SEED_LEN: usize = 58;
 
 pub(crate) const NEEDS_TLS: BackboneError = BackboneError::Setting(
-    "a password, a token or a bearer JWT needs TLS beyond loopback; write the NATS addresses as tls://HOST:PORT, or log in with an NKey",
+    "a password, a token or a bearer JWT needs TLS beyond loopback; write the NATS addresses as tls://HOST:PORT",
 );
 
 /// How a station logs in to NATS. The `Debug` output omits the contents.

@@ -90,6 +90,7 @@ impl BackboneSettings {
             realms: table.list("realms", context, realm::parse),
             name: table.text("name", context),
             batch_signatures: table.boolean("batch_signatures", context) == Some(true),
+            plaintext: table.boolean("plaintext", context) == Some(true),
             connection: Connection {
                 replicas: table.number("replicas", context),
                 domain: table.text("domain", context),
@@ -99,9 +100,13 @@ impl BackboneSettings {
             },
         };
         table.end(context);
-        // Flags may supply the servers and the realms.
+        // Flags may supply the servers and the realms, and may allow plaintext.
         if !settings.realms.is_empty() {
-            report_error(context, &station.key("backbone"), settings.fault());
+            let lenient = Self {
+                plaintext: true,
+                ..settings.clone()
+            };
+            report_error(context, &station.key("backbone"), lenient.fault());
         }
         settings
     }
@@ -115,7 +120,9 @@ impl BackboneSettings {
 
     /// The result is not checked, because kept realms are added later.
     pub(crate) fn build(&self) -> Result<Backbone, BackboneError> {
-        let backbone = Backbone::new(&self.servers)?.batch_signatures(self.batch_signatures);
+        let backbone = Backbone::new(&self.servers)?
+            .batch_signatures(self.batch_signatures)
+            .allow_plaintext(self.plaintext);
         let mut backbone = self.realms.iter().copied().fold(backbone, Backbone::realm);
         if let Some(name) = &self.name {
             backbone = backbone.name(name);
