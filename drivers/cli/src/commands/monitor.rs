@@ -2,8 +2,9 @@
 //!
 //! A station serves `/metrics`, `/healthz`, `/status` and `/members` with it. The service that
 //! renews membership records uses the same server. The server has no authentication, so it gives
-//! other hosts only the pages that name no node and no topic.
+//! other hosts only the metrics and the status of `/healthz`, which name no member and no topic.
 
+mod audience;
 pub(crate) mod meanings;
 pub(crate) mod members;
 mod metrics;
@@ -27,6 +28,7 @@ use tokio::task::JoinSet;
 
 use crate::terminal::exit::Failure;
 use crate::terminal::stderr::log;
+use audience::Audience;
 use members::MemberPage;
 use metrics::Metrics;
 pub(crate) use metrics::RenewalMetrics;
@@ -38,9 +40,8 @@ const MAX_REQUEST: usize = 16 * 1024;
 /// How long one request and its response may take.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The paths that answer beyond loopback.
-const PUBLIC_PATHS: [&str; 2] = ["/metrics", "/healthz"];
 pub(crate) const ONLY_LOOPBACK: &str = "only /metrics and /healthz answer beyond loopback. ask on the station's host at 127.0.0.1, which --metrics 0.0.0.0:PORT includes";
+const NO_PROXY: &str = "only /metrics and /healthz answer through a proxy or under another host name. ask directly at 127.0.0.1 or localhost";
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -106,13 +107,8 @@ async fn answer(stream: TcpStream, from: SocketAddr, pages: Arc<dyn Pages>) {
 }
 
 fn route(request: &Request<Incoming>, from: SocketAddr, pages: &dyn Pages) -> Response<String> {
-    // A listener on `[::]` sees 127.0.0.1 as a mapped address.
-    let is_local = from.ip().to_canonical().is_loopback();
     let (status, kind, body) = match *request.method() {
-        _ if !is_local && !PUBLIC_PATHS.contains(&request.uri().path()) => {
-            (StatusCode::FORBIDDEN, TEXT, format!("{ONLY_LOOPBACK}\n"))
-        }
-        Method::GET | Method::HEAD => pages.page(request.uri()),
+        Method::GET | Method::HEAD => page_for(Audience::of(request, from), request.uri(), pages),
         _ => (StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n".into()),
     };
     let mut response = Response::new(body);
@@ -121,6 +117,23 @@ fn route(request: &Request<Incoming>, from: SocketAddr, pages: &dyn Pages) -> Re
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     headers.insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
     response
+}
+
+fn page_for(audience: Audience, uri: &Uri, pages: &dyn Pages) -> Page {
+    let forbidden = |advice| (StatusCode::FORBIDDEN, TEXT, format!("{advice}\n"));
+    match (audience, uri.path()) {
+        (Audience::Local, _) | (_, "/metrics") => pages.page(uri),
+        (_, "/healthz") => match pages.page(uri) {
+            // The cause can name stations, addresses and files.
+            (status @ StatusCode::SERVICE_UNAVAILABLE, ..) => {
+                let advice = "unavailable. for the cause, ask on the station's host at 127.0.0.1\n";
+                (status, TEXT, advice.into())
+            }
+            page => page,
+        },
+        (Audience::Indirect, _) => forbidden(NO_PROXY),
+        (Audience::Remote, _) => forbidden(ONLY_LOOPBACK),
+    }
 }
 
 impl Pages for RenewalMetrics {

@@ -41,14 +41,79 @@ pub(crate) fn monitored_at(mut site: Site, flags: &str) -> (Site, Process, Strin
 
 /// Returns the status code and the body.
 pub(crate) fn request(address: &str, line: &str) -> (u16, String) {
+    request_with(address, line, &format!("Host: {address}"))
+}
+
+fn request_with(address: &str, line: &str, headers: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).unwrap();
     stream
-        .write_all(format!("{line} HTTP/1.1\r\nHost: test\r\n\r\n").as_bytes())
+        .write_all(format!("{line} HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes())
         .unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).unwrap();
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
     (head[9..12].parse().unwrap(), body.to_owned())
+}
+
+/// The headers of requests that reach loopback from a page of another site, or through a proxy.
+const INDIRECT: [&str; 10] = [
+    "Host: example.com:7401",
+    "Host: localhost.example.com",
+    "Host: 127.0.0.1.example.com",
+    "Host: 192.0.2.1:7401",
+    "Host: localhost\r\nHost: example.com",
+    "Host: 127.0.0.1\r\nX-Forwarded-For: 192.0.2.1",
+    "Host: 127.0.0.1\r\nX-Forwarded-Host: example.com",
+    "Host: 127.0.0.1\r\nX-Real-IP: 192.0.2.1",
+    "Host: 127.0.0.1\r\nForwarded: for=192.0.2.1",
+    "Host: 127.0.0.1\r\nVia: 1.1 proxy",
+];
+
+#[test]
+fn pages_with_names_answer_no_proxy_and_no_other_host_name() {
+    let (_site, _station, http) = monitored("");
+    for line in ["GET /status", "GET /members", "GET /members?from=0"] {
+        for headers in INDIRECT {
+            let (code, advice) = request_with(&http, line, headers);
+            assert_eq!(code, 403, "{line} {headers}");
+            assert!(advice.contains("ask directly at 127.0.0.1"), "{advice}");
+        }
+        for host in [
+            "localhost",
+            "LocalHost:9",
+            "127.0.1.1:9",
+            "[::1]:9",
+            "0.0.0.0:9",
+        ] {
+            let (code, _) = request_with(&http, line, &format!("Host: {host}"));
+            assert_eq!(code, 200, "{line} {host}");
+        }
+    }
+    assert_eq!(request(&http, "GET http://example.com/members").0, 403);
+    for headers in INDIRECT {
+        assert_eq!(request_with(&http, "GET /metrics", headers).0, 200);
+        let health = request_with(&http, "GET /healthz", headers);
+        assert_eq!(health, (200, "ok\n".into()));
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn only_a_local_request_learns_why_the_health_check_fails() {
+    let site = Site::new();
+    let up = "up team --group demo/acme --keep demo=7d --listen tcp://127.0.0.1:0";
+    let up = site.start(&format!("{up} --metrics 127.0.0.1:0"));
+    let up = up.awaits("invite team");
+    let http = between(&up.err(), "http://", "/metrics");
+    site.start("invite team relay --station 127.0.0.1:PORT --untrusted")
+        .exits(0);
+    wait_until(|| request(&http, "GET /healthz").1.contains("station relay"));
+    for headers in INDIRECT {
+        let (code, body) = request_with(&http, "GET /healthz", headers);
+        assert_eq!(code, 503);
+        let port = site.port().to_string();
+        assert!(!body.contains("relay") && !body.contains(&port), "{body}");
+    }
 }
 
 #[test]
