@@ -1,10 +1,9 @@
-"""Sends anycasts between versions. Every subscriber of the release is a worker."""
+"""Sends anycasts between versions."""
 
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-import steps
 from release import CURRENT, DIRECTIONS, RELEASED
 from scene import EXIT_REFUSED, LINES, Check, Failure, Process, Scene, Station
 from terms import wait_until
@@ -14,33 +13,21 @@ SUB = "sub demo/jobs --from open"
 
 def checks() -> Iterator[Check]:
     for name, one, other in DIRECTIONS:
-        yield f"a watcher takes no job from a {name} worker", partial(check_watcher, one, other)
+        yield f"a watcher takes no job at a {name} station", partial(check_watcher, one, other)
         yield f"anycasts in a mesh that a {name} station joins", partial(check_mesh, other, one)
-    yield "a watcher prints the jobs that a released station gives it", check_released_station
     yield "anycasts on a backbone with both versions", check_backbone
 
 
-def check_watcher(worker: Path, publisher: Path) -> None:
-    """A current station gives every job to the worker, and refuses one while there is none."""
+def check_watcher(server: Path, node: Path) -> None:
+    """Workers of both versions share the jobs, and the station refuses one while there is none."""
     with Scene() as scene:
-        station = scene.station(CURRENT)
-        watcher = start_reader(scene, CURRENT, SUB, station)
-        scene.start(CURRENT, f"pub demo/jobs --one -m early {station.flag}").output(EXIT_REFUSED)
-        workers = [start_worker(scene, worker, station)]
-        send_jobs(scene, publisher, station)
+        station = scene.station(server)
+        watcher = start_reader(scene, node, SUB, station)
+        scene.start(node, f"pub demo/jobs --one -m early {station.flag}").output(EXIT_REFUSED)
+        workers = [start_worker(scene, binary, station) for binary in (server, node)]
+        send_jobs(scene, node, station)
         expect_shared(workers, LINES)
         expect_no_job(watcher)
-
-
-def check_released_station() -> None:
-    """The station knows no roles, so a job would be lost if the watcher dropped its share."""
-    with Scene() as scene:
-        station = scene.station(RELEASED)
-        readers = [start_worker(scene, binary, station) for binary in (RELEASED, CURRENT)]
-        readers.append(start_reader(scene, CURRENT, SUB, station))
-        for publisher in (RELEASED, CURRENT):
-            send_jobs(scene, publisher, station)
-        expect_shared(readers, 2 * LINES)
 
 
 def check_mesh(first: Path, second: Path) -> None:
@@ -58,20 +45,20 @@ def check_backbone() -> None:
 
 
 def share_jobs(scene: Scene, old: Station, new: Station) -> None:
-    """Jobs cross to the only worker, which is at each station in turn, past a watcher."""
-    watcher = start_reader(scene, CURRENT, SUB, new)
+    """Jobs cross to the only worker, which is at each station in turn, past the watchers."""
+    watchers = [start_reader(scene, CURRENT, SUB, old), start_reader(scene, RELEASED, SUB, new)]
     for source, sink in [(new, old), (old, new)]:
         for worker, publisher in [(RELEASED, CURRENT), (CURRENT, RELEASED)]:
             process = start_worker(scene, worker, sink)
             send_jobs(scene, publisher, source)
             expect_shared([process], LINES)
             process.stop()
-    expect_no_job(watcher)
+    for watcher in watchers:
+        expect_no_job(watcher)
 
 
 def start_worker(scene: Scene, binary: Path, station: Station) -> Process:
-    line = SUB if binary == RELEASED else steps.WORKER.apply(SUB)
-    return start_reader(scene, binary, line, station)
+    return start_reader(scene, binary, f"{SUB} --worker", station)
 
 
 def start_reader(scene: Scene, binary: Path, line: str, station: Station) -> Process:

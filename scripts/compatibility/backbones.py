@@ -7,7 +7,7 @@ from pathlib import Path
 
 from formats import expect_format, expect_layout
 from history import ALL, EXPORT, KEEP, UP, member
-from release import DIRECTIONS, RELEASED
+from release import DIRECTIONS
 from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, shifted_clock
 from terms import start_up
 
@@ -50,7 +50,7 @@ def check_kept_save(writer: Path, reader: Path) -> None:
         local, backbone = scene.station(writer, KEEP), scene.backbone()
         scene.start(writer, f"pub demo/lines input {local.flag}").expect()
         local.stop()
-        later = scene.station(writer, f"{backbone} --keep demo")
+        later = scene.station(writer, f"{backbone} --keep demo=7d")
         scene.run(writer, f"pub demo/lines -m later {later.flag}")
         later.stop()
         scene.run(writer, f"data upload data {backbone}")
@@ -80,7 +80,7 @@ def check_backup(writer: Path, reader: Path) -> None:
         backup.output()
         backup.wait_for(f"downloaded {len(LINES)} publications and 0 gaps")
         up.stop()
-        expect_format(scene, "copy/data", 2 if writer == RELEASED else 3)
+        expect_format(scene, "copy/data", 3)
         if len(json.loads(scene.read("copy/streams.json"))) != 1:
             raise Failure("the backup lacks the bookmark of its stream")
 
@@ -94,7 +94,6 @@ def check_backup(writer: Path, reader: Path) -> None:
         scene.run(reader, f"data upload copy --backbone {scene.nats('restored')}")
         expect_layout(scene, "restored", 2)
         start_up(scene, reader, "up copy")
-        # Only the bookmark says that later publications may be lost.
         replay = scene.start(writer, REPLAY)
         replay.expect(code=1, stdout=ALL)
         replay.wait_for("gap")

@@ -1,4 +1,4 @@
-"""Makes calls between versions. A service of the release knows only the single form."""
+"""Makes calls between versions."""
 
 from collections.abc import Iterator
 from functools import partial
@@ -18,7 +18,7 @@ def checks() -> Iterator[Check]:
 
 
 def check_rollback(station_binary: Path, caller_name: str) -> None:
-    """Only a released service costs a current caller one more round trip, once for each key."""
+    """A caller needs one more round trip for each new service, which gives it the key."""
     with Scene() as scene:
         station = scene.station(station_binary, "--metrics 127.0.0.1:0")
         ids = {name: scene.keygen(station_binary, f"{name}.key") for name in ("caller", "service")}
@@ -39,9 +39,8 @@ def check_rollback(station_binary: Path, caller_name: str) -> None:
         for version in ("released", "current", "released"):
             service = scene.start(CALL_PROGRAMS[version], "service.toml")
             service.wait_for("serving")
-            extra = (caller_name, version) == ("current", "released")
             trips = [call(1), call(1), call(BURST)]
-            if trips != [2 + extra, 1, BURST]:
+            if trips != [2, 1, BURST]:
                 raise Failure(f"the calls to a {version} service took {trips} round trips")
             expect_each_once(service, [body for each in bodies[-3:] for body in each])
             service.kill()

@@ -4,7 +4,6 @@ No command runs an `Endpoint`. The device is the release's example `valve`, whic
 with the released and with the current crates.
 """
 
-import json
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -52,11 +51,10 @@ def check_position(writer: Path, reader: Path) -> None:
 
 
 def invite_device(scene: Scene) -> str:
-    """Returns the arguments of the valve."""
+    """Returns the arguments of a device."""
     node = scene.keygen(CURRENT, "device.key")
     scene.write("device.json", scene.run(CURRENT, f"invite team device --id {node} --json"))
-    invitation = json.loads(scene.read("device.json"))
-    return f"device.key {invitation['stations'][0]} {invitation['trust'][0]} {invitation['grant']}"
+    return "device.json device.key"
 
 
 def position(scene: Scene) -> bytes:

@@ -18,7 +18,6 @@ import outbox
 import passes
 import positions
 import relays
-import steps
 import terms
 from release import (
     CURRENT,
@@ -118,12 +117,13 @@ def check_distributor() -> None:
 
         # The distributor creates the list. With `--counting`, it accepts both kinds of grant.
         run = f"distributor run acme --key keys.key --counting demo/acme {realm.trust} {at}"
-        first = scene.start(RELEASED, run)
+        first = scene.start(RELEASED, f"{run} --keep-keys 70m")
         first.wait_for("distributor is ready")
         first.kill()
         scene.run(RELEASED, f"distributor remove keys.key.removed {realm.bob}")
 
-        scene.start(CURRENT, steps.KEEP_KEYS.apply(run)).wait_for("distributor is ready")
+        # Only the distributor's folder says how long it keeps its keys.
+        scene.start(CURRENT, run).wait_for("distributor is ready")
         group = f"demo/acme/a --group demo/acme {realm.trust} {at}"
         alice, bob = (f"{group} --key {name}.key --grant {name}.grant" for name in ("alice", "bob"))
         sub = scene.subscribe(CURRENT, f"{alice} --from members --count 1")

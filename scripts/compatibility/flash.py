@@ -34,10 +34,10 @@ def check_flash(writer: Path, reader: Path) -> None:
     with Scene() as scene:
         up = start_up(scene, CURRENT, UP)
         scene.run(CURRENT, "invite team office")
-        arguments = {LOGGER: invite_device(scene), CURRENT_LOGGER: "device.json device.key"}
+        arguments = invite_device(scene)
         sub = f"sub {READINGS} --config office/node.toml --from invited --since start --json"
 
-        first = scene.start(writer, arguments[writer])
+        first = scene.start(writer, arguments)
         scene.run(CURRENT, f"{sub} --count 1")
         # The link stays open, so the device signs a reading for each of its four slots.
         up.child.send_signal(signal.SIGSTOP)
@@ -48,7 +48,7 @@ def check_flash(writer: Path, reader: Path) -> None:
         stored = count_stored(first)
 
         start_up(scene, CURRENT, UP)
-        second = scene.start(reader, arguments[reader])
+        second = scene.start(reader, arguments)
         # The first device may have stored one more reading than it has printed.
         items = objects(scene.run(CURRENT, f"{sub} --count {stored + 2}"))
         facts = [(item["epoch"], item["seq"]) for item in items if "notice" not in item]

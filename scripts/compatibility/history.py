@@ -14,28 +14,30 @@ from release import (
 )
 from scene import EXIT_REFUSED, LINES, Check, Failure, Process, Scene, shifted_clock
 
-KEEP = "--data data --keep demo"
+# Only the release creates a log or a folder from these lines, but both versions must open it.
+AGELESS_KEEP = "--data data --keep demo"
+AGELESS_UP = "up team --group demo/acme --listen tls://127.0.0.1:PORT"
+KEEP = f"{AGELESS_KEEP}=7d"
+UP = f"{AGELESS_UP} --keep demo=7d"
 SMALL = f"{KEEP} --keep-bytes 1MiB"
 EXPORT = "--since start --until-now"
 ALL = "".join(LINES)
-# Enough lines for a publisher to sign in batches, which a log of format 2 stores as packs.
+# Enough lines for a publisher to sign in batches, which a log stores as packs.
 BURST = 10 * ALL
-UP = "up team --group demo/acme --listen tls://127.0.0.1:PORT"
 
 
 def file_checks() -> Iterator[Check]:
-    # A released station that closes its log leaves format 2.
-    for name, end, version in [("stopped", Process.stop, 2), ("killed", Process.kill, 3)]:
-        yield f"log format {version} of a {name} station", partial(check_log, end, version)
-        yield f"both versions append to a {name} station's log", partial(check_packs, end, version)
+    for name, end in [("stopped", Process.stop), ("killed", Process.kill)]:
+        yield f"the log of a {name} station", partial(check_log, end)
+        yield f"both versions append to a {name} station's log", partial(check_packs, end)
     for name, one, other in DIRECTIONS:
         yield f"kept values in a {name} log of format 4", partial(check_kept_values, one, other)
         yield f"the saved quotas of a {name} log", partial(check_quotas, one, other)
         yield f"a {name} log that refuses when full", partial(check_full_log, one, other)
+        yield f"a {name} backup", partial(check_backup, one, other)
         yield f"invitations of a {name} up", partial(check_invitations, one, other)
     yield "a signed export", check_export
     yield "the folders of up and invite, with random keys", check_up
-    yield "a backup", check_backup
 
 
 def wire_checks() -> Iterator[Check]:
@@ -44,10 +46,10 @@ def wire_checks() -> Iterator[Check]:
         yield f"a kept mesh that a {name} station joins", partial(check_kept_mesh, other, one)
 
 
-def check_log(end: Callable[[Process], None], version: int) -> None:
+def check_log(end: Callable[[Process], None]) -> None:
     """The log keeps its entries, its last values, its station's id and its readers' positions."""
     with Scene() as scene:
-        station = scene.station(RELEASED, KEEP)
+        station = scene.station(RELEASED, AGELESS_KEEP)
         at = station.flag
         scene.run(RELEASED, f"pub demo/lines input {at}")
         scene.run(RELEASED, f"pub demo/other -m old {at}")
@@ -56,9 +58,9 @@ def check_log(end: Callable[[Process], None], version: int) -> None:
         first.expect(stdout="".join(LINES[:100]))
         # A killed station leaves its newest entries in the write-ahead log.
         end(station)
-        expect_format(scene, "data", version)
+        expect_format(scene, "data", 3)
 
-        at = scene.station(CURRENT, KEEP).flag
+        at = scene.station(CURRENT, AGELESS_KEEP).flag
         scene.start(CURRENT, f"{sub} --until-now {at}").expect(stdout="".join(LINES[100:]))
         read = f"sub demo/** --from open {at}"
         scene.start(CURRENT, f"{read} --last --until-now").expect(stdout=f"{LINES[-1]}old\n")
@@ -66,8 +68,8 @@ def check_log(end: Callable[[Process], None], version: int) -> None:
         scene.start(CURRENT, f"{read} {EXPORT}").expect(stdout=f"{ALL}old\nnew\n")
 
 
-def check_packs(end: Callable[[Process], None], version: int) -> None:
-    """Each version reads the packs that the other has left in this format, and appends its own."""
+def check_packs(end: Callable[[Process], None]) -> None:
+    """Each version reads the packs that the other has left, and appends its own."""
     with Scene() as scene:
         scene.write("burst", BURST)
         for runs, binary in enumerate([RELEASED, CURRENT, RELEASED], start=1):
@@ -78,7 +80,7 @@ def check_packs(end: Callable[[Process], None], version: int) -> None:
             last = scene.start(binary, f"sub demo/* --from open --last --until-now {station.flag}")
             last.expect(stdout=LINES[-1])
             end(station)
-            expect_format(scene, "data", version if binary == RELEASED else 3)
+            expect_format(scene, "data", 3)
 
         rows = query(scene, "data", "SELECT count(*) FROM entries")
         # Unless all three runs have written packs, one of them alone has this many rows.
@@ -87,7 +89,7 @@ def check_packs(end: Callable[[Process], None], version: int) -> None:
 
 
 def check_kept_values(writer: Path, reader: Path) -> None:
-    """Only the log tells the other version which last values outlast their entries."""
+    """Only the log tells the other version to evict, and which last values to keep."""
     with Scene() as scene:
         write_flood(scene)
         runs = [
@@ -146,15 +148,17 @@ def write_flood(scene: Scene) -> None:
     scene.write("flood", "".join(f"{secrets.token_urlsafe(75_000)}\n" for _ in range(20)))
 
 
-def check_backup() -> None:
-    """The current command checks and serves the backup of a running released station."""
+def check_backup(writer: Path, reader: Path) -> None:
+    """The other version checks and serves the backup of a running station, and sees its mark."""
     with Scene() as scene:
-        scene.run(RELEASED, f"pub demo/lines input {scene.station(RELEASED, KEEP).flag}")
-        scene.run(RELEASED, "data backup data backup")
+        scene.run(writer, f"pub demo/lines input {scene.station(writer, KEEP).flag}")
+        scene.run(writer, "data backup data backup")
         expect_format(scene, "backup", 3)
-        scene.run(CURRENT, "data check backup")
-        at = scene.station(CURRENT, "--data backup --keep demo").flag
-        scene.start(CURRENT, f"sub demo/lines --from open {EXPORT} {at}").expect(stdout=ALL)
+        scene.run(reader, "data check backup")
+        at = scene.station(reader, "--data backup --keep demo").flag
+        replay = scene.start(writer, f"sub demo/lines --from open {EXPORT} {at}")
+        replay.expect(code=1, stdout=ALL)
+        replay.wait_for("gap.*restored")
 
 
 def check_export() -> None:
@@ -183,7 +187,7 @@ def check_up() -> None:
     """The current `up` takes over the members, the revocations and the sealed history."""
     with Scene() as scene:
         # Only a finite time gives a new folder random keys. `derived_keys.py` covers the default.
-        up = scene.start(RELEASED, f"{UP} --keep-keys 30d")
+        up = scene.start(RELEASED, f"{AGELESS_UP} --keep-keys 30d")
         up.wait_for("is ready")
         for name in ("alice", "bob", "revoked"):
             scene.run(RELEASED, f"invite team {name}")

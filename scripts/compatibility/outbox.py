@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from formats import expect_format
-from history import ALL, EXPORT, UP, member
+from history import AGELESS_UP, ALL, EXPORT, UP, member
 from positions import expect_key
 from release import (
     CURRENT,
@@ -17,6 +17,7 @@ from release import (
 from scene import LINES, Check, Failure, Scene
 from terms import start_up, wait_until
 
+FOREVER = f"{AGELESS_UP} --keep demo=forever"
 PUMP = "--config pump/node.toml"
 DESK = "--config desk/node.toml --from invited"
 
@@ -53,7 +54,7 @@ def check_backlog(writer: Path, reader: Path) -> None:
 def check_audit(writer: Path, reader: Path) -> None:
     """The other version continues a chain of tallies and a saved proof, and verifies the export."""
     with Scene() as scene:
-        up = start_up(scene, writer, f"{UP} --keep demo=forever --keep-full refuse")
+        up = start_up(scene, writer, FOREVER)
         invite(scene, RELEASED)
         scene.run(writer, f"pub {member('pump')} input --tally 15m")
         sub = f"sub demo/acme/** {DESK} {EXPORT} --complete"
@@ -67,11 +68,12 @@ def check_audit(writer: Path, reader: Path) -> None:
         scene.start(reader, f"{sub} --resume resume").expect(stdout="refunded\n")
         export = scene.run(writer, f"{sub} --json --signed")
         scene.write("export", export)
-        scene.run(writer, f"verify export {DESK} --complete --save-keys saved.keys")
+        demand = f"--complete=1h --require {scene.run(writer, 'id pump/node.key')}"
+        scene.run(writer, f"verify export {DESK} {demand} --save-keys saved.keys")
         up.stop()
 
         trust = re.findall("demo=[0-9a-f]+", scene.read("desk/node.toml"))[0]
-        verify = f"verify export --trust {trust} --keys saved.keys --from invited --complete"
+        verify = f"verify export --trust {trust} --keys saved.keys --from invited {demand}"
         whole = scene.start(reader, verify)
         whole.output()
         whole.wait_for(f"verified {len(LINES) + 1},")
@@ -88,13 +90,13 @@ def check_audit(writer: Path, reader: Path) -> None:
 def check_saved_terms(writer: Path, reader: Path) -> None:
     """The other version reads the term of a former member from saved keys, and checks it."""
     with Scene() as scene:
-        start_up(scene, writer, f"{UP} --keep demo=forever --keep-full refuse")
+        start_up(scene, writer, FOREVER)
         invite(scene, writer)
         scene.run(writer, f"pub {member('pump')} -m paid --tally 15m")
         former = scene.run(writer, "id pump/node.key").strip()
         scene.run(writer, "invite team --revoke pump")
         scene.run(writer, "invite team next")
-        verify = f"verify export --require {former} --complete"
+        verify = f"verify export --require {former} --complete=1h"
         scene.run(writer, f"pub {member('next')} -m more --outbox next/outbox --tally 15m")
         sub = f"sub demo/acme/** {DESK} {EXPORT} --complete --json --signed"
         scene.write("export", scene.run(writer, sub))
@@ -112,9 +114,8 @@ def check_saved_terms(writer: Path, reader: Path) -> None:
 
 def invite(scene: Scene, binary: Path) -> None:
     """Invites a reader and a publisher with an empty outbox."""
-    for name in ("pump", "desk"):
-        scene.run(binary, f"invite team {name}")
-    scene.write("pump/node.toml", scene.read("pump/node.toml") + 'outbox = "outbox"\n')
+    for arguments in ("pump --outbox", "desk"):
+        scene.run(binary, f"invite team {arguments}")
     scene.run(binary, f"pub {member('pump')} /dev/null --wait 0s")
 
 

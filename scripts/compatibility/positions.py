@@ -46,7 +46,7 @@ def check_holes(writer: Path, reader: Path) -> None:
         alone = []
         for key, flags in [("a", "--config small.toml"), ("b", "")]:
             scene.keygen(CURRENT, key)
-            flags += f" --key {key} --mesh-name demo --data {key}.data --keep demo"
+            flags += f" --key {key} --mesh-name demo --data {key}.data --keep demo=7d"
             alone.append(scene.station(CURRENT, flags))
         a, b = alone
         scene.run(CURRENT, f"pub demo/lines lines --rate 100 {a.flag} {b.flag}")

@@ -16,13 +16,13 @@ def checks() -> Iterator[Check]:
 
 
 def check_members(server: Path, client: Path) -> None:
-    """Only a current station and a current `who` together show a member's last fact."""
+    """`who` lists a member with its last fact, and `top` with its address."""
     with Scene() as scene:
         up = start_up(scene, server, f"{UP} --metrics 127.0.0.1:0")
         scene.run(server, "invite team alice")
         scene.run(client, f"pub {member('alice')} -m hello")
         rows = objects(scene.run(client, "who team --json"))
-        if [(row["name"], "last_fact" in row) for row in rows] != [("alice", False)]:
+        if [(row["name"], "last_fact" in row) for row in rows] != [("alice", True)]:
             raise Failure(f"who has listed {rows}")
         address = up.wait_for(r"http://(\S+)/metrics")[1]
         if "alice 127.0.0.1" not in (screen := scene.run(client, f"top {address}")):

@@ -11,6 +11,8 @@ from release import (
 from scene import EXIT_REFUSED, Check, Failure, Process, Scene
 from terms import start_up
 
+HOME = "up team --group demo/acme --keep demo=7d --listen tcp://127.0.0.1:0"
+
 
 def checks() -> Iterator[Check]:
     for name, one, other in DIRECTIONS:
@@ -20,7 +22,7 @@ def checks() -> Iterator[Check]:
 def check_relay(writer: Path, reader: Path) -> None:
     """The relay changes its version first, and then its home. Both keep history and members."""
     with Scene() as scene:
-        up = start_up(scene, writer, "up team --group demo/acme --listen tcp://127.0.0.1:0")
+        up = start_up(scene, writer, HOME)
         scene.run(writer, "invite team relay --station 127.0.0.1:PORT --untrusted")
         up.stop()
         files = sorted(file.name for file in (scene.folder / "relay").iterdir())

@@ -18,7 +18,7 @@ import steps
 
 # The previous release. Its version must differ from the workspace's, because one lock file holds
 # the crates of both.
-VERSION, COMMIT = "0.1.9", "c6fe3da4"
+VERSION, COMMIT = "0.2.0", "3babb0dc"
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
@@ -43,9 +43,9 @@ WITH_PACKAGE = ("env", f"PYTHONPATH={TARGET}/python/site")
 # Released code runs too briefly to repay an optimised core.
 UNOPTIMISED = "--config=profile.test.package.tidings.opt-level=0"
 # These examples are tools for the project's own tests and measurements.
-TOOLS = {"faulty_loop", "idle_links", "sim", "traces"}
+TOOLS = {"faulty_loop", "idle_links"}
 # Only those tools and the tests use these features.
-TOOL_FEATURES = {"__fakes", "sim"}
+TOOL_FEATURES = {"__sim"}
 
 # A package, a target or a dependency, as `cargo metadata` describes it.
 Metadata = dict[str, Any]
@@ -139,13 +139,10 @@ def current_crates() -> dict[str, Path]:
 def write_examples(crate: Metadata, current: dict[str, Path]) -> None:
     """Writes a package that has a crate's examples as its tests, and uses the current crates."""
     name = f"released-{crate['name']}"
-    gone = {*TOOL_FEATURES, *steps.MOVED_FEATURES.get(crate["name"], [])}
-    features = [each for each in crate["features"] if each not in gone]
+    features = [each for each in crate["features"] if each not in TOOL_FEATURES]
     itself = {"name": crate["name"], "features": features}
     dependencies = [
-        each | {"path": current.get(each["name"])}
-        for each in [*crate["dependencies"], itself]
-        if each["name"] not in steps.REMOVED_CRATES
+        each | {"path": current.get(each["name"])} for each in [*crate["dependencies"], itself]
     ]
     targets = [
         table("[test]", name=f"{name}-{each['name']}", path=each["src_path"])
@@ -157,19 +154,19 @@ def write_examples(crate: Metadata, current: dict[str, Path]) -> None:
 def write_programs(crates: dict[str, Metadata]) -> None:
     """Writes a package that has the command and the logger as examples, with their own crates."""
     command, embedded = crates["tidings-cli"], crates["tidings-embedded"]
-    dependencies = {each["name"]: each for each in command["dependencies"] if each["kind"] is None}
-    # The devices use the same compiled core, and need its own TLS.
-    dependencies["tidings"]["features"].append("tls")
+    # The devices use the same compiled core, and need its own TLS and its reader of invitations.
+    core = {"name": "tidings", "path": TREE / "core", "features": ["invitation", "tls"]}
+    dependencies = [core, {"name": "tidings-cli", "path": TREE / "drivers/cli", "features": []}]
     for each in embedded["dependencies"]:
         if each["name"] in ("embassy-futures", "embedded-storage-async", "tidings-embedded"):
-            dependencies[each["name"]] = each | {"kind": None}
+            dependencies.append(each | {"kind": None})
     targets = [
         table("[example]", name=RELEASED.name, path=f"{TREE}/drivers/cli/src/main.rs"),
         table(
             "[example]", name=LOGGER.name, path=f"{TREE}/drivers/embedded/examples/logger/main.rs"
         ),
     ]
-    write_package(RELEASED.name, command, list(dependencies.values()), targets)
+    write_package(RELEASED.name, command, dependencies, targets)
 
 
 def write_package(

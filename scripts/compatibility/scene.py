@@ -174,7 +174,7 @@ class Scene(ExitStack):
     def peer(self, binary: Path, key: str, peer: str, keeps: bool = False) -> Station:
         flags = f"--key {key} --mesh-name demo --peer {peer} --metrics 127.0.0.1:0"
         if keeps:
-            flags += f" --data {key}.data --keep demo"
+            flags += f" --data {key}.data --keep demo=7d"
         return self.station(binary, flags)
 
     def mesh(self, first: Path, second: Path, keeps: bool = False) -> tuple[Station, Station]:

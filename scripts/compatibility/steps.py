@@ -1,4 +1,4 @@
-"""The changelog's upgrade steps, as edits of the release's examples and command lines.
+"""The changelog's upgrade steps, as edits of the release's examples and manual.
 
 Nothing else may change what the release has shown its users. A step fails if the changelog does not
 give it, or if it finds nothing to change.
@@ -32,26 +32,44 @@ def expect_in_changelog(words: str) -> None:
         raise Failure(f"the changelog has no upgrade step with the words {words!r}")
 
 
-KEEP_KEYS = Step("--keep-keys", "distributor run", "distributor run --keep-keys 70m")
-SEALED = Step("--sealed 'demo/acme/**'", "up team ", "up team --sealed demo/acme/** ")
-TERMS = Step("--terms", " --terms", "")
-TLS = Step("`tidings::tls`", "tidings_tls::", "tidings::tls::")
-WORKER = Step("--worker", "sub ", "sub --worker ")
+def add_age(old: str, new: str) -> Step:
+    """A new log, a new stream and a new folder of `up` need an age."""
+    return Step("--keep demo=7d", old, new)
 
-# The release's files that need a step, because this version breaks an example on purpose.
+
+def demand_proof(old: str, new: str) -> Step:
+    """A check for completeness needs a time, and the publishers that must be there."""
+    return Step("--require", old, new)
+
+
+STATION_AGE = add_age('--keep demo"', '--keep demo=7d"')
+AUDIT = "drivers/python/tests/test_audit.py"
+PROOF = 'complete=timedelta(hours=1), require=Path("app.id").read_text().strip()'
+
+# The release's files that need a step, because this version breaks an example on purpose. The
+# tests among them start the stations for the manual's programs.
 BROKEN_EXAMPLES = [
-    # It creates the realm for docs/python.md, where one example publishes outside the group.
-    ("drivers/python/tests/conftest.py", SEALED),
-    ("drivers/embedded/examples/device.rs", TLS),
+    ("drivers/python/tests/conftest.py", add_age("up team ", "up team --keep demo=7d ")),
+    ("drivers/python/tests/test_outbox.py", STATION_AGE),
+    ("drivers/python/tests/test_services.py", STATION_AGE),
+    ("drivers/js/test/support/stations.js", add_age('"--keep", "demo",', '"--keep", "demo=7d",')),
+    ("drivers/js/test/support/stations.js", add_age('"team",', '"team", "--keep", "demo=7d",')),
+    ("docs/sensors.md", add_age("up plant --group", "up plant --keep demo=7d --group")),
+    (
+        "drivers/js/examples/dashboard/realm.js",
+        add_age('"--group",', '"--keep=demo=7d", "--group",'),
+    ),
+    ("docs/audit.md", demand_proof("--complete=1h\n", '--complete=1h --require "$(cat app.id)"\n')),
+    (AUDIT, demand_proof("complete=True", PROOF)),
+    (AUDIT, demand_proof("seconds=1), **", "seconds=1), require=proof.publisher, **")),
+    # Even without `complete`, a file now fails if it lacks a fact that its own tally lists.
+    (
+        AUDIT,
+        Step("tally", '"short.jsonl", **options).proofs', '"january.jsonl", **options).proofs'),
+    ),
 ]
-# The crates that this version no longer has. The changelog must name each.
-REMOVED_CRATES = ["tidings-tls"]
-# The features that are now those of tidings-store. No released example needs one.
-MOVED_FEATURES = {"tidings-common": ["data", "store"]}
 
 
 def upgrade_examples(tree: Path) -> None:
-    for name in REMOVED_CRATES:
-        expect_in_changelog(f"`{name}`")
     for name, step in BROKEN_EXAMPLES:
         (tree / name).write_text(step.apply((tree / name).read_text()))

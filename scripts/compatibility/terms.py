@@ -6,7 +6,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from history import EXPORT, KEEP, UP, member
+from history import EXPORT, UP, member
 from release import CURRENT, DIRECTIONS, RELEASED
 from scene import (
     TIMEOUT,
@@ -22,25 +22,12 @@ from scene import (
 def file_checks() -> Iterator[Check]:
     for name, one, other in DIRECTIONS:
         yield f"the terms of a {name} up", partial(check_taking_over, one, other)
-    yield "a released key without terms gets them", check_first_terms
 
 
 def wire_checks() -> Iterator[Check]:
     for name, one, other in DIRECTIONS:
         yield f"terms from a {name} peer", partial(check_terms_in_mesh, one, other)
         yield f"a {name} stream of terms", partial(check_stream_of_terms, one, other)
-
-
-def check_first_terms() -> None:
-    """A member that the release has admitted keeps its facts if the current command revokes it."""
-    with Scene() as scene:
-        trust = f"--trust {scene.run(RELEASED, 'realm create demo realm.key')}"
-        at = scene.station(RELEASED, KEEP).flag
-        node = scene.keygen(RELEASED, "alice")
-        scene.run(RELEASED, f"realm admit realm.key {node} {at}")
-        scene.run(RELEASED, f"pub demo/lines -m hello --key alice {at}")
-        scene.run(CURRENT, f"realm revoke realm.key {node} {at}")
-        expect_former_member(scene, RELEASED, f"{trust} {at}")
 
 
 def check_taking_over(writer: Path, reader: Path) -> None:
@@ -75,7 +62,7 @@ def check_terms_in_mesh(first: Path, second: Path) -> None:
 
 def check_stream_of_terms(first: Path, second: Path) -> None:
     with Scene() as scene:
-        trust, flags = create_realm(scene), f"{scene.backbone()} --keep demo"
+        trust, flags = create_realm(scene), f"{scene.backbone()} --keep demo=7d"
         source = scene.station(first, flags)
         admit_and_revoke(scene, first, source)
         source.kill()
@@ -97,10 +84,8 @@ def expect_former_member(scene: Scene, binary: Path, flags: str) -> None:
 
 
 def create_realm(scene: Scene) -> str:
-    """Creates a realm whose key issues terms, and returns the flag that trusts it."""
-    trust = scene.run(RELEASED, "realm create demo realm.key")
-    scene.run(RELEASED, f"record renew realm.key --terms {scene.station(RELEASED).flag}")
-    return f"--trust {trust}"
+    """Creates a realm, and returns the flag that trusts it."""
+    return f"--trust {scene.run(RELEASED, 'realm create demo realm.key')}"
 
 
 def start_up(scene: Scene, binary: Path, arguments: str) -> Process:

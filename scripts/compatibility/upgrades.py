@@ -1,15 +1,14 @@
 """Upgrades realms that the release has made, one host after the other, while facts flow.
 
-The scenes follow "Upgrading" in docs/operations.md, and change nothing but by the changelog's steps.
+The scenes follow "Upgrading" in docs/operations.md, and each host keeps its command line.
 """
 
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-import steps
-from history import EXPORT, UP, member
+from history import AGELESS_UP, EXPORT, member
 from release import CURRENT, RELEASED
 from scene import EXIT_REFUSED, Check, Process, Scene, objects
 from terms import facts
@@ -30,7 +29,7 @@ def checks() -> Iterator[Check]:
 
 def check_up() -> None:
     with Scene() as scene:
-        upgrade(scene, [Host(scene, "team", f"{UP} --terms", [steps.TERMS])])
+        upgrade(scene, [Host(scene, "team", AGELESS_UP)])
 
 
 def check_relay(is_home_first: bool) -> None:
@@ -45,7 +44,7 @@ def check_relay(is_home_first: bool) -> None:
 
 def check_backbone() -> None:
     with Scene() as scene:
-        hosts = [Host(scene, "team", f"{UP} --backbone {scene.nats()}")]
+        hosts = [Host(scene, "team", f"{AGELESS_UP} --backbone {scene.nats()}")]
         for name in ("b", "c"):
             address = f"127.0.0.1:{scene.reserve_port()}"
             scene.run(RELEASED, f"invite team {name} --station {address}")
@@ -77,10 +76,8 @@ def upgrade(scene: Scene, hosts: list["Host"]) -> None:
 class Host:
     """A server with a folder, which begins on the release."""
 
-    def __init__(
-        self, scene: Scene, folder: str, line: str, its_steps: Sequence[steps.Step] = ()
-    ) -> None:
-        self.scene, self.folder, self.line, self.steps = scene, folder, line, its_steps
+    def __init__(self, scene: Scene, folder: str, line: str) -> None:
+        self.scene, self.folder, self.line = scene, folder, line
         self.is_up = line.startswith("up ")
         self.start(RELEASED)
 
@@ -93,8 +90,6 @@ class Host:
         self.scene.run(CURRENT, f"config check {self.folder}/station.toml")
         self.scene.run(CURRENT, f"data backup {data} {self.folder}-backup")
         self.process.stop()
-        for step in self.steps:
-            self.line = step.apply(self.line)
         self.start(CURRENT)
 
 
