@@ -8,5 +8,6 @@ mod daily_use;
 mod demo;
 mod faults;
 mod outages;
+mod released_folders;
 mod stories;
 mod usage;
