@@ -5,6 +5,11 @@
 
 #[cfg(feature = "alloc")]
 pub(crate) mod credit;
+#[cfg_attr(
+    not(feature = "alloc"),
+    allow(unreachable_pub, reason = "the endpoint exports the constants")
+)]
+pub(crate) mod epoch_spread;
 #[cfg(feature = "alloc")]
 pub(crate) mod patience;
 pub(crate) mod resend;

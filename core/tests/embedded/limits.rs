@@ -107,16 +107,36 @@ fn a_refused_command_changes_nothing() {
     assert_eq!(subscribe(Sources::Open), Err(Refusal::TooManySubscriptions));
 }
 
+fn wanted_epoch(device: &mut Device) -> u64 {
+    match device.publish(TOPIC, &[0x01]) {
+        Err(Refusal::EpochNotKept(epoch)) => epoch,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn the_runs_of_a_restored_image_draw_different_epochs() {
+    let now = START.as_millis() * 1000;
+    for stored in [0, now + 60_000_000, now + 86_400_000_000] {
+        let run = |seed| {
+            let mut device = Device::new(seed, config().stored_epoch(stored));
+            device.subscribe(TOPIC, Sources::Open);
+            wanted_epoch(&mut device)
+        };
+        let epochs = std::collections::BTreeSet::from_iter((0..8).map(run));
+        assert_eq!(epochs.len(), 8, "{epochs:?}");
+    }
+}
+
 #[test]
 fn an_epoch_is_stored_before_its_first_use() {
     let future = (START.as_millis() + 86_400_000) * 1000;
-    for (stored, next) in [(0, (START.as_millis() + 500) * 1000), (future, future + 1)] {
+    for (stored, least) in [(0, (START.as_millis() + 500) * 1000), (future, future + 1)] {
         let mut device = Device::new(0, config().stored_epoch(stored));
         device.subscribe(TOPIC, Sources::Open);
-        assert_eq!(
-            device.publish(TOPIC, &[0x01]),
-            Err(Refusal::EpochNotKept(next))
-        );
+        let next = wanted_epoch(&mut device);
+        assert!((least..least + 1_000_000).contains(&next), "{next}");
+        assert_eq!(wanted_epoch(&mut device), next);
         device.run(100);
         device.node.epochs_kept(next);
         device.publish(TOPIC, &[0x01]).unwrap();

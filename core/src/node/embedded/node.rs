@@ -100,7 +100,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
             subscriptions: Vec::new(),
             next_subscription: 0,
             inbox: Inbox::new(&mut storage.lanes, &mut storage.held, buffers),
-            numbering: Numbering::new(config.stored_epoch),
+            numbering: Numbering::new(config.stored_epoch, seed.fork("epoch").next_u64() as u32),
             window: Window::default(),
             group: Group::new(seed.fork("keyring")),
             scratch: &mut storage.scratch,

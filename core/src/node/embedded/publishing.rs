@@ -4,14 +4,16 @@
 //! *epoch*, which tells the node's runs apart. The epoch comes from the wall clock and exceeds all
 //! earlier ones that the node knows of. `next_number` only proposes a number, and `commit` uses it
 //! up, so a refused publication leaves no hole. If the device stores its epoch, a new one is
-//! refused with `EpochNotKept` until it is stored, so that a reboot cannot reuse a number. Topics
-//! are never evicted, so one beyond `TOPICS` is refused with `TooManyTopics`.
+//! refused with `EpochNotKept` until it is stored, so that a reboot cannot reuse a number. It then
+//! also has a random offset, because a restored image turns the stored epoch back. Topics are never
+//! evicted, so one beyond `TOPICS` is refused with `TooManyTopics`.
 
 use heapless::LinearMap;
 use sha2::{Digest, Sha256};
 
 use super::Refusal;
 use crate::crypto::{Seal, Signer};
+use crate::rules::epoch_spread::spread;
 use crate::wire::cbor::SliceSink;
 use crate::wire::object::{PUBLICATION_LABEL, sign_tbs, write_object};
 use crate::wire::{Draft, NUMBER_LIMIT};
@@ -31,14 +33,18 @@ pub(super) struct Numbering<const TOPICS: usize> {
     last_epoch: u64,
     /// The greatest epoch that the device has stored.
     kept: u64,
+    /// Chooses the offset. Without a stored epoch it is 0, because an offset could then put a run
+    /// behind the one before it.
+    random: u32,
 }
 
 impl<const TOPICS: usize> Numbering<TOPICS> {
-    pub(super) fn new(stored_epoch: Option<u64>) -> Self {
+    pub(super) fn new(stored_epoch: Option<u64>, random: u32) -> Self {
         Self {
             sequences: LinearMap::new(),
             last_epoch: stored_epoch.unwrap_or(0),
             kept: stored_epoch.unwrap_or(u64::MAX),
+            random: stored_epoch.map_or(0, |_| random),
         }
     }
 
@@ -52,7 +58,9 @@ impl<const TOPICS: usize> Numbering<TOPICS> {
             return Ok((*epoch, seq + 1));
         }
         let clock = wall.as_millis().saturating_mul(1000);
-        match clock.max(self.last_epoch.saturating_add(1)) {
+        let least = clock.max(self.last_epoch.saturating_add(1));
+        let offset = self.random % spread(least, wall) as u32;
+        match least.saturating_add(offset.into()) {
             _ if self.sequences.is_full() => Err(Refusal::TooManyTopics),
             NUMBER_LIMIT.. => Err(Refusal::EpochsExhausted),
             epoch if self.kept <= self.last_epoch => Err(Refusal::EpochNotKept(epoch)),
