@@ -4,7 +4,8 @@ Usage: office.py NODE_TOML
 
 Run it under a supervisor that restarts it. One transaction stores a batch of readings and the
 reader's position. It fails if another process has moved the position, so that of two overlapping
-processes one exits instead of storing the same readings again.
+processes one exits instead of storing the same readings again. If readings may be missing, as after
+a station's restore, that transaction also adds a row to the table `losses`.
 """
 
 import sqlite3
@@ -15,6 +16,7 @@ import tidings
 
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS readings (topic, payload);
+CREATE TABLE IF NOT EXISTS losses (noticed_at, notice, text);
 CREATE TABLE IF NOT EXISTS reader (id INTEGER PRIMARY KEY, position);
 INSERT OR IGNORE INTO reader VALUES (1, NULL);
 """
@@ -54,10 +56,11 @@ def main() -> None:
                     sys.exit("another process has stored readings; start again")
                 rows = [(fact.topic, repr(fact.payload)) for fact in facts]
                 db.executemany("INSERT INTO readings VALUES (?, ?)", rows)
+                # The new position lies after the loss, so no later run would learn of it.
+                if loss:
+                    row = (time.time(), loss.notice.notice, str(loss.notice))
+                    db.execute("INSERT INTO losses VALUES (?, ?, ?)", row)
             saved = position
-            # The next run continues from this position, and does not meet the loss again.
-            if loss:
-                raise loss
 
 
 if __name__ == "__main__":

@@ -1,6 +1,8 @@
 """The example office.py stores each reading once, also while two of its processes overlap."""
 
 import contextlib
+import shutil
+import signal
 import sqlite3
 import sys
 import time
@@ -50,3 +52,41 @@ def test_two_offices_that_overlap_under_load_store_each_reading_once(team, comma
     until(has_the_last_reading)
     assert stored() == list(range(READINGS))
     assert failures > 0
+
+
+def test_an_office_stores_the_loss_of_a_restore_and_goes_on(command, spawn, free_address):
+    line = f"up team --group demo/acme --keep demo=7d --listen {free_address()}"
+
+    def start():
+        up = command(line)
+        up.expect("invite team")
+        return up
+
+    def stop(up):
+        up.signal(signal.SIGTERM)
+        up.finish()
+
+    def publish(number):
+        command(f"pub demo/acme/pump --json -m {number} --config bob/node.toml").finish()
+        until(lambda: number in stored())
+
+    up = start()
+    for name in "alice", "bob":
+        command(f"invite team {name}").finish()
+    office = spawn(sys.executable, OFFICE, "alice/node.toml")
+    office.expect("reading as")
+    publish(1)
+    stop(up)
+    shutil.copytree("team", "backup")
+    up = start()
+    publish(2)
+    stop(up)
+    shutil.rmtree("team")
+    shutil.copytree("backup", "team")
+    start()
+    publish(3)
+
+    assert (stored(), office.popen.poll()) == ([1, 2, 3], None)
+    with contextlib.closing(sqlite3.connect("office.db")) as db:
+        [(notice, text)] = db.execute("SELECT notice, text FROM losses")
+    assert notice == "gap" and "restored" in text
