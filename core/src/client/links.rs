@@ -29,7 +29,7 @@ use self::watch::{Verdict, Watch};
 use self::window::PublishWindow;
 use super::config::{Batches, ClientConfig};
 use super::status::{LinkState, LinkStatus};
-use super::types::{ANSWER_TIMEOUT, Actions, LinkLoad, PublishSink, Signed};
+use super::types::{ANSWER_TIMEOUT, Actions, LinkLoad, PublishSink, Signed, StationClocks};
 use crate::api::action::Transmit;
 use crate::api::error::{LinkError, Misuse};
 use crate::base::rng::{Entropy, Seed};
@@ -497,6 +497,29 @@ impl Links {
         live.filter_map(move |(_, connection)| {
             let age = now.saturating_since(connection.since().mono).as_millis();
             Some(connection.peer()?.wall?.saturating_add(age as u64))
+        })
+    }
+
+    /// Sums up those clocks. `None` without a link.
+    pub(super) fn compare_clocks(&self, now: Instant) -> Option<StationClocks> {
+        let (mut stations, mut handshake) = (0, None);
+        let (mut is_complete, mut has_failure) = (true, false);
+        for (_, station) in self.dialler.iter() {
+            let connection = station.link().and_then(|link| self.connections.get(link));
+            stations += 1;
+            if let Some(connection) = connection.filter(|it| it.is_live()) {
+                handshake = Some(connection.round_trip().saturating_mul(2));
+            } else {
+                is_complete = false;
+                has_failure |= station.dial_failure.is_some() || station.last_end.is_some();
+            }
+        }
+        Some(StationClocks {
+            earliest: self.station_clocks(now).min()?,
+            latest: self.station_clocks(now).max()?,
+            sole_handshake: handshake.filter(|_| stations == 1),
+            is_complete,
+            has_failure,
         })
     }
 

@@ -198,3 +198,16 @@ pub(super) trait PublishSink {
     /// Removes a publication that is still queued, which frees its slot in the publish window.
     fn withdraw(&mut self, link: LinkId, ticket: Ticket);
 }
+
+/// What the clocks of the linked stations show now.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct StationClocks {
+    pub(super) earliest: WallMs,
+    pub(super) latest: WallMs,
+    /// If the client has only one station, how long that handshake took.
+    pub(super) sole_handshake: Option<Duration>,
+    /// Whether every station is linked.
+    pub(super) is_complete: bool,
+    /// Whether a station without a link has already failed.
+    pub(super) has_failure: bool,
+}

@@ -164,6 +164,14 @@ impl Subkey {
         subkey
     }
 
+    /// Copies the subkey straight to the heap, because a move would leave the secret behind.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn to_boxed(&self) -> alloc::boxed::Box<Self> {
+        let mut copy = alloc::boxed::Box::new(Self::EMPTY);
+        copy.0.copy_from_slice(&self.0);
+        copy
+    }
+
     /// Derives the subkey in place, because a move would leave the secret behind.
     pub(super) fn set(&mut self, period: &PeriodKey, publisher: &NodeId) {
         wiping_stack(|| derive(KEY_LABEL, &period.secret, publisher, &mut self.0));

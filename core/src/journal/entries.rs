@@ -72,6 +72,8 @@ pub enum Entry {
     Published(Option<Ticket>, Fact),
     /// A fact with an explicit time to live has entered a reader's queue.
     Queued(SubscriptionId, Fact),
+    /// The client has given this epoch to a publication that it had not sent yet.
+    Renumbered(Fact, u64),
     /// The client has returned an item to its driver.
     Returned(SubscriptionId, Seen),
     /// A station has served a node.

@@ -7,6 +7,7 @@
 //!
 //! A new epoch is the wall time in microseconds, but always greater than every earlier epoch. At
 //! capacity, the least recently used sequence is evicted. Its topic then starts a new epoch.
+//! Without a stored epoch, a client may pass its stations' time in place of its own.
 //!
 //! Processes that share a key could read the same time. Their driver therefore reserves a *block*
 //! of epochs near the clock for each of them, and a process takes its new epochs from its block.
@@ -55,6 +56,7 @@ pub(crate) struct Sequences {
     /// The number of epochs in a block, which ends at `kept`.
     block: Option<u64>,
     capacity: usize,
+    has_stored_epoch: bool,
 }
 
 /// The position of a publication in its sequence.
@@ -85,6 +87,7 @@ impl Sequences {
             kept: kept.unwrap_or(u64::MAX),
             block: None,
             capacity,
+            has_stored_epoch: last_epoch > 0 || kept.is_some(),
         }
     }
 
@@ -98,8 +101,29 @@ impl Sequences {
         self.last_epoch
     }
 
-    /// Makes every new epoch greater than `used`.
+    /// Whether the driver or an outbox remembers the epochs of earlier runs.
+    pub(crate) fn has_stored_epoch(&self) -> bool {
+        self.has_stored_epoch
+    }
+
+    /// Gives each sequence another epoch. No station may have seen the present ones.
+    pub(crate) fn replace_epochs(&mut self, mut new_epoch: impl FnMut(u64) -> u64) {
+        self.last_epoch = 0;
+        for (scope, topic) in self.by_use.values() {
+            if let Some(sequence) = self
+                .by_topic
+                .get_mut(scope)
+                .and_then(|it| it.get_mut(topic))
+            {
+                sequence.epoch = new_epoch(sequence.epoch);
+                self.last_epoch = self.last_epoch.max(sequence.epoch);
+            }
+        }
+    }
+
+    /// Makes every new epoch greater than the stored epoch `used`.
     pub(crate) fn skip(&mut self, used: u64) {
+        self.has_stored_epoch = true;
         self.last_epoch = self.last_epoch.max(used.min(1 << 53));
     }
 

@@ -228,6 +228,7 @@ impl Checker {
         let host = (run, self.runs[run.0].node);
         match entry {
             Entry::Published(ticket, fact) => facts.publish(at, fact, ticket.map(|it| (run, it))),
+            Entry::Renumbered(fact, epoch) => facts.renumber(fact, epoch),
             Entry::Settled(ticket, is_accepted) => {
                 let fact = facts.settle(at, (run, ticket), is_accepted);
                 if let Some(fact) = fact.filter(|_| !is_accepted) {

@@ -9,6 +9,7 @@ mod clocks;
 mod clones;
 mod driver;
 mod driving;
+mod epochs;
 mod first_facts;
 mod flash;
 mod idle;

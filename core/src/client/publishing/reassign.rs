@@ -77,6 +77,10 @@ impl Publishing {
         if self.needs_link.is_empty() {
             return;
         }
+        if self.clock.poll_timeout().is_some() {
+            // Their epochs can still change.
+            return;
+        }
         self.sign_batch(cx);
         cx.links.by_load(&mut self.loads);
         // The sequences in which an older publication has found no link.

@@ -11,6 +11,7 @@
 
 use alloc::vec::Vec;
 
+use super::provisional::Provisional;
 use super::signing::{Outgoing, sign_draft};
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Publishing, SendContext};
@@ -64,9 +65,10 @@ impl Publishing {
         key: Option<SealingKey<'_>>,
     ) -> Result<Ticket, Refusal> {
         self.choose_links(cx, request.one);
+        let wall = self.clock.read(cx.now);
         let number = self
             .sequences
-            .next(cx.now.wall, request.realm, &request.topic, request.one);
+            .next(wall, request.realm, &request.topic, request.one);
         let may_batch = cx.config.batches == Batches::Sign
             && self.loads.iter().all(|load| load.carries_batches)
             && !self.singly.contains(cx.now.mono, number.epoch);
@@ -119,11 +121,14 @@ impl Publishing {
     }
 
     /// A resending client holds a new publication of this sequence back if none of the chosen
-    /// links can take it in order. That includes the case that there is no link.
+    /// links can take it in order. That includes the case that there is no link. It also does so
+    /// while the epoch can still change.
     fn departure(&self, cx: &SendContext<'_>, epoch: u64) -> Departure {
         let is_paused = |load: &LinkLoad| self.pauses.contains(load.link, epoch);
         let must_wait = cx.config.resend_for.is_some()
-            && (self.loads.iter().all(is_paused) || self.would_overtake(epoch));
+            && (self.clock.is_undecided()
+                || self.loads.iter().all(is_paused)
+                || self.would_overtake(epoch));
         match must_wait {
             true => Departure::Later,
             false => Departure::Now,
@@ -165,7 +170,7 @@ impl Publishing {
     /// Sends an announcement on the chosen links, or counts it as dropped. Announcements may exceed
     /// the publish window.
     pub(super) fn announce(&mut self, cx: &mut SendContext<'_>, request: &Publish) {
-        let (limits, wall) = (&cx.config.limits, cx.now.wall);
+        let (limits, wall) = (&cx.config.limits, self.clock.read(cx.now));
         if self.len() < limits.tickets + limits.open_publishers
             && let Some(number) = self
                 .sequences
@@ -241,7 +246,9 @@ impl Publishing {
         })?;
         self.sequences
             .commit(request.realm, &request.topic, request.one, number);
+        let is_provisional = self.clock.is_undecided() && !self.sequences.has_stored_epoch();
         Ok(Outgoing {
+            provisional: is_provisional.then(|| Provisional::new(cx.now, request, number.seq, key)),
             object,
             single_len: len,
             epoch: number.epoch,

@@ -3,10 +3,12 @@
 //! A station asks for single signatures when a subscriber does not accept batches. `SinglySigned`
 //! remembers that for `SINGLY_FOR`, after which the sequence tries batches again.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::provisional::Provisional;
 use crate::base::time::Instant;
 use crate::client::batch::{SINGLY_FOR, sign_encoded};
 use crate::client::types::Signed;
@@ -24,6 +26,8 @@ pub(super) struct Outgoing {
     /// Identifies the sequence, because a client never starts two in one epoch.
     pub(super) epoch: u64,
     pub(super) route: Route,
+    /// Present while the epoch can still change.
+    pub(super) provisional: Option<Box<Provisional>>,
 }
 
 impl Outgoing {

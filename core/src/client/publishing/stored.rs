@@ -172,6 +172,7 @@ impl Publishing {
             single_len: len,
             epoch,
             route: Route::All,
+            provisional: None,
         };
         if !is_batched {
             let signer = &*cx.config.signer.0;

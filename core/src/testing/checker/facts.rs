@@ -139,6 +139,19 @@ impl Facts {
         }
     }
 
+    /// Moves a fact that has not left its publisher to another epoch.
+    pub(super) fn renumber(&mut self, fact: Fact, epoch: u64) {
+        let (number, id) = (fact.number(), self.add(fact));
+        let mut others = self.by_number.remove(&number).unwrap_or_default();
+        others.retain(|other| *other != id);
+        if !others.is_empty() {
+            self.by_number.insert(number, others);
+        }
+        let fact = &mut self.all[id.0].fact;
+        fact.of.epoch = epoch;
+        self.by_number.entry(fact.number()).or_default().push(id);
+    }
+
     /// Records that an outbox has numbered a fact, or signed it with these dates.
     pub(super) fn publish_stored(&mut self, at: Moment, fact: Fact) -> FactId {
         let id = self.add(fact.clone());

@@ -23,6 +23,8 @@ pub(super) struct NodeDriver {
     /// Whether the node keeps its items until `take_steps` asks for one.
     pub(super) is_audited: bool,
     pub(super) is_item_wanted: bool,
+    /// Whether each run starts without a stored epoch.
+    pub(super) stores_no_epoch: bool,
     epoch: u64,
     /// `None` while the node is stopped.
     pub(super) endpoint: Option<Endpoint>,
@@ -33,7 +35,8 @@ pub(super) struct NodeDriver {
 impl NodeDriver {
     #[track_caller]
     pub(super) fn start(&mut self, settings: Settings, now: Now, entropy: Entropy) {
-        let started = Endpoint::new(settings, Some(self.epoch), now, entropy);
+        let epoch = (!self.stores_no_epoch).then_some(self.epoch);
+        let started = Endpoint::new(settings, epoch, now, entropy);
         self.endpoint = Some(started.expect("the node cannot start"));
     }
 

@@ -2,6 +2,7 @@
 
 mod accidents;
 mod backups;
+mod clocks;
 mod holders;
 mod hosts;
 mod invitations;

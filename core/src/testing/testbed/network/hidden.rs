@@ -50,4 +50,10 @@ impl Testbed {
     pub fn dial_only(&mut self, node: Host, station: Host) {
         self.network.machines[node.0].only_station = Some(station);
     }
+
+    /// Lets a node's later runs store no epoch, as if its key came from an invitation.
+    #[doc(hidden)]
+    pub fn store_no_epoch(&mut self, node: Host) {
+        self.network.node_mut(node).stores_no_epoch = true;
+    }
 }
