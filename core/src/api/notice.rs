@@ -219,6 +219,8 @@ pub enum Notice {
         publisher: NodeId,
         /// Why the source does not admit it.
         reason: SourceRefusal,
+        /// The name in the publisher's term, if the source asks for another one.
+        name: Option<String>,
     },
     /// A publisher's tally has been judged, and every fact that it lists precedes this notice.
     ///
@@ -417,12 +419,16 @@ impl fmt::Display for Notice {
             Self::Skipped { first, last, .. } => {
                 write!(f, "numbers {first}..={last} did not arrive in time")
             }
-            Self::SourceRefused { publisher, reason } => {
-                let means = reason.explain().means;
-                write!(
-                    f,
-                    "the facts of publisher {publisher} are not delivered ({reason}: {means})"
-                )
+            Self::SourceRefused {
+                publisher,
+                reason,
+                name,
+            } => {
+                write!(f, "the facts of publisher {publisher} are not delivered ")?;
+                match name {
+                    Some(name) => write!(f, "({reason}: its name is {name:?})"),
+                    None => write!(f, "({reason}: {})", reason.explain().means),
+                }
             }
             Self::SubscriptionRefused {
                 station, reason, ..

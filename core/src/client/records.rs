@@ -20,6 +20,7 @@
 mod chain;
 
 use alloc::collections::VecDeque;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use self::chain::{Chain, Evidence, Halt};
@@ -27,13 +28,13 @@ use super::config::ClientConfig;
 use crate::api::limits::{MemoryReport, RECORD_REQUEST_BYTES, RECORD_REQUESTS};
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant, Now, soonest};
-use crate::code::RecordRefusal;
+use crate::code::{RecordRefusal, SourceRefusal};
 use crate::collections::btree::BTreeMap;
 use crate::collections::sort;
 use crate::crypto::{Profile, PublicKey};
 use crate::link::wait::{LinkClock, Wait};
 use crate::record::{Found, Query, Record, RecordError, RecordKey, RecordRequest, Stored};
-use crate::{KeyId, LinkId, RealmId, StationRef, wire};
+use crate::{KeyId, LinkId, NodeId, RealmId, StationRef, wire};
 
 const MAX_STATIONS_ASKED: usize = 3;
 /// How long a lookup waits for the other stations after the first answer.
@@ -62,6 +63,8 @@ pub(super) enum Output<P> {
     Find(LinkId, wire::FindRecords),
     Put(LinkId, u64, Record),
     Found(P, Found),
+    /// A node has this name, and not the one that a source asks for. Its `Found` follows.
+    OtherName(RealmId, NodeId, String),
     Stored(P, Stored),
     /// The distributors could change without an announcement.
     Unannounced,
@@ -271,6 +274,13 @@ impl<P> Records<P> {
             }
         };
         if let Some(purpose) = purpose {
+            if let Query::Named(realm, node, _) = lookup.query
+                && matches!(found, Err(RecordError::Denied(SourceRefusal::NotListed)))
+                && let Some(name) = chain.name_of(realm, node)
+            {
+                let output = Output::OtherName(realm, node, name);
+                self.outputs.push_back((now.mono, output));
+            }
             self.report_found(now, purpose, found);
         } else {
             self.requests.insert(request, Request::Found(found));

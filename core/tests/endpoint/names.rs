@@ -90,3 +90,24 @@ fn a_source_with_a_name_accepts_each_member_that_had_it_and_no_other() {
     bed.run_for(Duration::from_secs(60));
     bed.check().unwrap();
 }
+
+#[test]
+fn each_reader_of_a_mistyped_name_learns_the_publishers_name() {
+    let mut bed = Testbed::private("demo/acme");
+    let (office, valve) = (bed.invite("office"), bed.invite("valve"));
+    // The second reader gets its verdict from the cache.
+    for value in ["first", "second"] {
+        bed.take_steps(valve);
+        let sources = Sources::Name("ofice".into());
+        bed.with(valve, |node, now| node.read(now, SETTING, sources))
+            .unwrap();
+        assert!(is_accepted(&mut bed, office, value));
+        let notices = bed.notices(valve).into_iter();
+        let refusals = notices.filter(|it| matches!(it, Notice::SourceRefused { .. }));
+        let texts = Vec::from_iter(refusals.map(|it| it.to_string()));
+        assert!(
+            matches!(&texts[..], [text] if text.contains(r#"its name is "office""#)),
+            "{texts:?}"
+        );
+    }
+}

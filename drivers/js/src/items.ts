@@ -67,6 +67,8 @@ export interface Notice {
   readonly closed?: boolean;
   /** The publisher of a sequence or a proof. For `source_refused`, the one that is refused. */
   readonly publisher?: string;
+  /** For `source_refused`, the publisher's name, if the source asks for another one. */
+  readonly name?: string;
   readonly topic?: string;
   readonly epoch?: number;
   readonly seq?: number;

@@ -106,6 +106,9 @@ pub(crate) struct Policies {
     /// One for each realm in which a subscription needs lookups.
     rate_limits: BTreeMap<RealmId, RateLimit>,
     max_links: usize,
+    /// The names of the publishers that a source with another name has refused last. A cached
+    /// verdict has only the reason.
+    other_names: Vec<(RealmId, NodeId, String)>,
 }
 
 impl Policies {
@@ -114,6 +117,7 @@ impl Policies {
             policies: BTreeMap::new(),
             rate_limits: BTreeMap::new(),
             max_links,
+            other_names: Vec::new(),
         }
     }
 
@@ -210,7 +214,24 @@ impl Policies {
             (Sources::Org(_), SourceRefusal::NotFound) => SourceRefusal::NotDelegated,
             _ => reason,
         };
-        Some(Notice::SourceRefused { publisher, reason })
+        let mut names = self.other_names.iter();
+        let name = names.find(|(realm, node, _)| (*realm, *node) == (policy.realm, publisher));
+        let name = name.filter(|_| reason == SourceRefusal::NotListed);
+        Some(Notice::SourceRefused {
+            publisher,
+            reason,
+            name: name.map(|(.., name)| name.clone()),
+        })
+    }
+
+    /// Keeps a publisher's name for the notice of its refusal.
+    pub(crate) fn remember_name(&mut self, realm: RealmId, publisher: NodeId, name: String) {
+        let names = &mut self.other_names;
+        names.retain(|(other, node, _)| (*other, *node) != (realm, publisher));
+        if names.len() == MAX_NAMED {
+            names.remove(0);
+        }
+        names.push((realm, publisher, name));
     }
 
     /// Returns the notice that names the topic of a refused last value, if the reader is owed one.
@@ -230,7 +251,11 @@ impl Policies {
         let per_realm = |rate: &RateLimit| rate.memory() + 2 * size_of::<(RealmId, RateLimit)>();
         let named = self.policies.values().flat_map(|policy| &policy.named);
         let named: usize = named.map(Vec::capacity).sum();
-        self.rate_limits.values().map(per_realm).sum::<usize>() + named * size_of::<NodeId>()
+        let names = self.other_names.iter();
+        let names: usize = names.map(|it| size_of_val(it) + it.2.len()).sum();
+        self.rate_limits.values().map(per_realm).sum::<usize>()
+            + named * size_of::<NodeId>()
+            + names
     }
 }
 

@@ -11,6 +11,7 @@
 //! requested key. A tombstone, which revokes a record, is a denial by itself. The mere lack of a
 //! valid record is a denial only if every asked station has answered.
 
+use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -153,6 +154,12 @@ impl Chain<'_> {
             true => Ok(found),
             false => Err(RecordError::Denied(SourceRefusal::NotListed).into()),
         }
+    }
+
+    /// The name in a node's valid term.
+    pub(super) fn name_of(&self, realm: RealmId, node: NodeId) -> Option<String> {
+        let terms = self.endorsed(realm, &Subject::Term(node)).ok()?;
+        terms.first()?.term()?.name.clone()
     }
 
     /// Checks each advertiser's current delegation, because the carried one may be withdrawn.

@@ -18,7 +18,11 @@ fn node(request: Subscribe) -> LookupNode {
 /// Takes all items, which must be refusals.
 fn named(node: &mut LookupNode) -> Vec<(NodeId, SourceRefusal)> {
     let refusal = |item| match item {
-        Item::Notice(notice) if let Notice::SourceRefused { publisher, reason } = *notice => {
+        Item::Notice(notice)
+            if let Notice::SourceRefused {
+                publisher, reason, ..
+            } = *notice =>
+        {
             assert!(!notice.is_loss());
             (publisher, reason)
         }

@@ -97,9 +97,16 @@ pub(crate) fn put_notice(object: &mut Object<'_>, notice: &Notice, stations: &[S
             object.put("first", first);
             object.put("last", last);
         }
-        Notice::SourceRefused { publisher, reason } => {
+        Notice::SourceRefused {
+            publisher,
+            reason,
+            name,
+        } => {
             object.put_hex("publisher", publisher.as_bytes());
             object.put("reason", reason.text());
+            if let Some(name) = name {
+                object.put("name", name);
+            }
         }
         Notice::SubscriptionRefused {
             station,

@@ -36,6 +36,8 @@ class Notice:
     closed: bool | None = None
     publisher: str | None = None
     """The publisher of a sequence or a proof. For "source_refused", the one that is refused."""
+    name: str | None = None
+    """For "source_refused", the publisher's name, if the source asks for another one."""
     topic: str | None = None
     epoch: int | None = None
     seq: int | None = None

@@ -97,6 +97,7 @@ pub(super) fn remedy(code: &CodeInfo) -> Option<&'static str> {
             "start tidings distributor run, and compare its clock with that of this host"
         }
         ("SourceRefusal", "not_found") => "run tidings realm admit",
+        ("SourceRefusal", "not_listed") => "check the ids or the name in sub --from",
         ("SourceRefusal", "not_delegated") => "run tidings org delegate",
         ("SourceRefusal", "expired") => "keep tidings record renew --every 1m running",
         ("SourceRefusal", "untrusted_signer") => "check --trust",

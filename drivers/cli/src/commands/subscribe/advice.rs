@@ -53,9 +53,13 @@ impl Advice {
         args: &SubArgs,
     ) {
         if status.source_refused > 0 && first_time(&mut self.logged_source_refused) {
-            log(
-                "refused: a fact whose publisher --from does not admit. tidings id KEYFILE prints the id to add, or to pass to tidings realm admit; the ledger counts such facts",
-            );
+            let remedy = match args.from[..] {
+                [Source::Name(_)] => "check the spelling of the name",
+                _ => "tidings id KEYFILE prints the id to add, or to pass to tidings realm admit",
+            };
+            log(format_args!(
+                "refused: a fact whose publisher --from does not admit. {remedy}; the ledger counts such facts"
+            ));
             if matches!(args.from[..], [Source::Org(_)]) {
                 log(
                     "hint: org:NAME admits only delegates, and tidings invite makes none. in a realm of tidings up, use --from invited",

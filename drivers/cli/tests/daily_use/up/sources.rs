@@ -37,3 +37,16 @@ fn the_wildcard_of_another_system_gets_one_hint() {
     let hint = tidings::topic::wildcard_hint("demo/#").unwrap();
     assert_eq!(log.matches(hint).count(), 1, "{log}");
 }
+
+#[test]
+fn a_reader_of_a_mistyped_name_is_told_the_publishers_name() {
+    let (site, _service) = realm(&["alice", "office"]);
+    publish(&site, "office", "-m hi").exits(0);
+    let line = format!("sub demo/acme/news --config alice/node.toml --from name:ofice {REPLAY}");
+    let log = site.start(&line).exits(0).err();
+    assert!(log.contains(r#"its name is "office""#), "{log}");
+    assert!(!log.contains("realm admit"), "{log}");
+    let out = site.start(&format!("{line} --json")).exits(0).out();
+    let notice: Value = out.lines().next().unwrap().parse().unwrap();
+    assert_eq!(notice["name"], "office");
+}
