@@ -296,6 +296,8 @@ const OPTIONAL: &[(&str, &str)] = &[
     ("dropped", "verify_full"),
     ("fault", Fault::ForgedPath.text()),
     ("fault", Fault::TurnedBack.text()),
+    // Only a view reports it. The tests of `endpoint` have one.
+    ("gap", "aged_out"),
     // It needs a reader whose lookups or key requests fail. Only kept runs have readers.
     ("notice", "delayed"),
     // It needs a reader of last values that refuses a publisher. The tests of `station` have one.

@@ -383,6 +383,14 @@ impl fmt::Display for Notice {
                 )
             }
             Self::Ended { reason } => write!(f, "no more items follow ({reason})"),
+            Self::Gap {
+                reason: reason @ GapReason::AgedOut,
+                ..
+            } => write!(
+                f,
+                "a value has left the station's log ({reason}): publish it again, and keep it \
+                 with the station's --keep-last"
+            ),
             Self::Gap { reason, count, .. } => match count {
                 Some(count) => write!(f, "up to {count} may be missing ({reason})"),
                 None => write!(f, "publications may be missing ({reason})"),

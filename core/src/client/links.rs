@@ -148,6 +148,8 @@ impl Links {
                 | capability::PASSES
                 | capability::PRESENCE
                 | capability::ACTIVITY
+                | capability::REFUSED_TOPICS
+                | capability::EXPIRED_VALUES
                 | capability::ADVERTISED
                 | capability::WORKERS,
             max_frame: config.max_frame,

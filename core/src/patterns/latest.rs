@@ -110,7 +110,8 @@ pub enum Change {
     Removed(String),
     /// The view may lack a value, for example because the node cannot decrypt it. A
     /// [`Gap`](Notice::Gap) also says that a topic has gone back to an older state, as after a
-    /// station's restore. A view keeps the newest 64 of these until they are taken.
+    /// station's restore, or that a value has aged out of the log. A view keeps the newest 64 of
+    /// these until they are taken.
     Loss(Box<Notice>),
     /// The view has a new status. This follows the changes of the values that the status covers.
     Status(Status),

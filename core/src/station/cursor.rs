@@ -43,6 +43,7 @@ pub(super) struct Support {
     pub(super) checked_positions: bool,
     pub(super) history: bool,
     pub(super) peer_logs: bool,
+    pub(super) expired_values: bool,
     /// Whether another station reads the log of a kept realm.
     pub(super) is_peer: bool,
     pub(super) has_tallies: bool,

@@ -45,3 +45,8 @@ pub const ADVERTISED: u64 = 1 << 17;
 pub const WORKERS: u64 = 1 << 18;
 /// Rows of `presence` that also tell a realm's operator what each member has last done.
 pub const ACTIVITY: u64 = 1 << 19;
+/// Such a row also names the topic of the member's last refusal.
+pub const REFUSED_TOPICS: u64 = 1 << 20;
+/// The last values include those whose time to live has ended, so a topic without one was not
+/// cleared.
+pub const EXPIRED_VALUES: u64 = 1 << 21;

@@ -32,6 +32,7 @@ mod slow_links;
 mod station;
 mod twins;
 mod valve;
+mod vanished_values;
 mod waiting;
 
 // The loop of the example `member` imports `crate::system`.

@@ -28,6 +28,20 @@ describe("current state", { concurrency: 3 }, () => {
     assert.deepEqual([state.status, payloads(state.values())], ["offline", [2]]);
   });
 
+  it("reports a value that has aged out as a loss", async (t) => {
+    const server = await station(t, { flags: ["--keep", "brief=2s"] });
+    const node = await opened(t, server.address);
+    await node.send("brief/a", 1);
+    const state = await node.latest("brief/*", { sources: "open" });
+    const hasAgedOut = async () => (await history(node, "brief/*")).length === 0;
+    await eventually(hasAgedOut);
+    await server.restart();
+    await eventually(() => state.get("brief/a") === undefined);
+    const { kind, notice } = await state.changed();
+    assert.deepEqual([kind, notice.reason], ["loss", "aged_out"]);
+    assert.match(notice.text, /--keep-last/);
+  });
+
   it("returns a view at once if asked to, and names a topic whose fact it refuses", async (t) => {
     const { address } = await station(t);
     const [node, stranger] = [await opened(t, address), await opened(t, address)];

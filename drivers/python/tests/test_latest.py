@@ -158,3 +158,24 @@ def test_the_recipe_for_settings_runs_as_it_is_printed(spawn, command, script, f
     device.expect("status offline")
     command(f"up plant {listen}")
     device.expect("set slow")
+
+
+def test_a_value_that_has_aged_out_is_a_loss(server):
+    flags = "--data data --keep demo=2s"
+    station = server(flags)
+    with tidings.open(station.address) as node:
+        node.send("demo/a", 1)
+        state = node.latest("demo/*", sources="open")
+
+        def has_aged_out():
+            with node.latest("demo/*", sources="open") as fresh:
+                return len(fresh) == 0
+
+        until(has_aged_out)
+        station.signal(signal.SIGTERM)
+        station.finish()
+        server(flags, station.address)
+        until(lambda: len(state) == 0)
+        loss = state.changed(0)
+        assert (loss.kind, loss.notice.reason) == ("loss", "aged_out")
+        assert "--keep-last" in str(loss.notice)

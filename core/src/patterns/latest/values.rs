@@ -24,7 +24,7 @@ use crate::api::delivery::ViewPart;
 use crate::api::request::NULL;
 use crate::code::DropReason;
 use crate::collections::btree::LargeMap;
-use crate::wire::Via;
+use crate::wire::{SKEW_MS, Via};
 use crate::{ClientLimits, Delivery, NodeId, WallMs};
 
 /// Up to this many doubtful topics are read one by one, and so is an eighth of a large table.
@@ -52,6 +52,8 @@ struct Entry {
     writers: Writers,
     past: Past,
     doubt: Doubt,
+    /// Whether the present load or question has found a fact that has outlived its time to live.
+    is_cleared: bool,
     /// Whether the topic is in the queue of changes.
     is_changed: bool,
     /// Whether the application believes that the topic has a value. Reading the value sets this
@@ -185,6 +187,7 @@ impl Values {
         for entry in self.entries.values_mut() {
             (entry.offset, entry.writers, entry.doubt) = (0, Writers::default(), Doubt::Asked);
             (entry.date, entry.is_copied) = (WallMs::new(0), false);
+            entry.is_cleared = false;
             entry.past.begin_load();
         }
         if self.entries.len() > self.max_topics / 2 {
@@ -316,6 +319,24 @@ impl Values {
         }
     }
 
+    /// Learns that a topic's last value has outlived its time to live, as a clearing does.
+    pub(super) fn handle_expired(&mut self, topic: &str) {
+        if let Some(entry) = self.entries.get_mut(topic) {
+            entry.is_cleared = entry.doubt == Doubt::Asked;
+        }
+    }
+
+    /// The values that a load from `offset` has found neither current, replaced, cleared nor
+    /// expired. There are none while every change is a loss anyway.
+    pub(super) fn vanished(&self, now: WallMs, offset: u64) -> impl Iterator<Item = &Delivery> {
+        let is_unexplained = move |entry: &&Entry| {
+            entry.is_unanswered(offset) && !entry.is_cleared && !self.totals.is_log_shorter
+        };
+        let entries = self.entries.values().filter(is_unexplained);
+        let values = entries.filter_map(|entry| entry.value.as_ref());
+        values.filter(move |value| expiry_without_skew(value).is_none_or(|end| now < end))
+    }
+
     /// The topics with a value that a load from `offset` has neither confirmed nor replaced.
     pub(super) fn unanswered(&self, offset: u64) -> impl Iterator<Item = &str> {
         self.entries.iter().filter_map(move |(topic, entry)| {
@@ -338,6 +359,7 @@ impl Values {
             if entry.doubt == Doubt::Asked {
                 entry.doubt = Doubt::None;
             }
+            entry.is_cleared = false;
         }
     }
 
@@ -383,6 +405,11 @@ impl Values {
 /// Only a value with an explicit time to live expires.
 fn expiry(fact: &Delivery) -> Option<WallMs> {
     fact.has_ttl.then(|| fact.expires_at())
+}
+
+/// The end of a time to live, without the five minutes that allow for wrong clocks.
+fn expiry_without_skew(fact: &Delivery) -> Option<WallMs> {
+    Some(expiry(fact)?.saturating_sub(SKEW_MS))
 }
 
 fn weight(value: &Option<Delivery>) -> usize {

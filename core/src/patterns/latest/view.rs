@@ -12,6 +12,10 @@
 //! back to an older state reports a gap. A value that a load drops by its date is not absent, so
 //! the old one stays, and a jump of the wall clock starts another load.
 //!
+//! A value that a load does not bring has *aged out* of the log, which is a gap too. A clearing
+//! expires, so the station also sends the last values that have outlived their time to live. A
+//! station that lacks this capability causes no such gap, because it may have omitted a clearing.
+//!
 //! A station sends a gap with every load that has a value from before a *hole* in its log, as after
 //! a restore. The view reports each hole once, and that gap also stands for the topics that go
 //! back.
@@ -83,6 +87,9 @@ pub(crate) trait Surroundings {
     /// The key of a link's station.
     fn station_of(&self, link: LinkId) -> Option<NodeId>;
 
+    /// Whether a link's station sends the last values that have outlived their time to live.
+    fn sends_expired_values(&self, link: LinkId) -> bool;
+
     /// The joined group that covers a fact.
     fn group_of(&self, fact: &Delivery) -> Option<GroupId>;
 
@@ -136,6 +143,10 @@ pub struct View {
     holes_until: Option<WallMs>,
     /// Whether the present load has reported a hole.
     has_new_hole: bool,
+    /// Whether the feed's station accounts for every topic of its log.
+    sees_clearings: bool,
+    /// Whether the present load or question has reported a loss that can hide any topic.
+    has_loss: bool,
     held: HeldValues,
     feed: Option<SubscriptionId>,
     question: Option<SubscriptionId>,
@@ -208,6 +219,8 @@ impl View {
             is_reload: false,
             holes_until: None,
             has_new_hole: false,
+            sees_clearings: false,
+            has_loss: false,
             held: HeldValues::new(limits.held_bytes),
             feed: None,
             question: None,
@@ -248,7 +261,11 @@ impl View {
         let copies_at = self.await_copies(now, client);
         let is_reported = self.has_new_hole && self.is_reload;
         if let Some(since) = self.values.take_loss().filter(|_| !is_reported) {
-            self.report_gap(since, now.wall);
+            let reason = match self.is_reload {
+                true => GapReason::Restored,
+                false => GapReason::Expired,
+            };
+            self.report_gap(reason, since, now.wall);
         }
         self.has_new_hole &= self.phase == Phase::Loading;
         let links = client.live_links();
@@ -424,6 +441,7 @@ impl View {
                 self.retry_soon(now);
             }
             _ => {
+                self.has_loss = true;
                 self.report(notice);
                 self.retry_later(now);
             }
@@ -434,7 +452,7 @@ impl View {
     fn handle_hole(&mut self, now: Now, end: WallMs, gap: Box<Notice>) {
         if self.holes_until < Some(end) {
             self.holes_until = Some(end.saturating_add(HOLE_MARGIN_MS).max(now.wall));
-            self.has_new_hole = true;
+            (self.has_new_hole, self.has_loss) = (true, true);
             self.report(gap);
             self.retry_later(now);
         }
@@ -491,9 +509,20 @@ impl View {
         for value in self.held.take_if(|_, _| true) {
             self.apply(now, &value, false);
         }
+        if self.sees_clearings && !self.has_loss {
+            self.report_aged_out(now, offset);
+        }
         self.remove_unanswered(now, offset);
         self.values.set_log_shorter(false);
-        (self.phase, self.has_moved) = (Phase::Following, false);
+        (self.phase, self.has_moved, self.has_loss) = (Phase::Following, false, false);
+    }
+
+    fn report_aged_out(&mut self, now: Now, offset: u64) {
+        let vanished = self.values.vanished(now.wall, offset);
+        let aged = vanished.filter(|value| self.refusals.get(value.topic()).is_none());
+        if let Some(since) = aged.map(Delivery::published_at).min() {
+            self.report_gap(GapReason::AgedOut, since, now.wall);
+        }
     }
 
     fn remove_unanswered(&mut self, now: Now, offset: u64) {
@@ -545,6 +574,13 @@ impl View {
         }
     }
 
+    /// Learns that a subscription's last value of this topic has outlived its time to live.
+    pub(crate) fn handle_expired_value(&mut self, from: SubscriptionId, topic: &str) {
+        if self.subscriptions().any(|id| id == from) {
+            self.values.handle_expired(topic);
+        }
+    }
+
     fn fall_behind(&mut self, now: Now) {
         self.phase = Phase::Behind;
         self.retry_soon(now);
@@ -572,12 +608,9 @@ impl View {
         }));
     }
 
-    /// Reports that topics have gone back. A gap that the application has not taken grows instead.
-    fn report_gap(&mut self, since: WallMs, now: WallMs) {
-        let reason = match self.is_reload {
-            true => GapReason::Restored,
-            false => GapReason::Expired,
-        };
+    /// Reports that topics have gone back or lost their values. A gap that the application has not
+    /// taken grows instead.
+    fn report_gap(&mut self, reason: GapReason, since: WallMs, now: WallMs) {
         let is_same =
             |it: &mut Box<_>| matches!(**it, Notice::Gap { reason: r, .. } if r == reason);
         let waiting = self.losses.pop_back_if(is_same);
@@ -627,6 +660,7 @@ impl View {
             }
             (self.phase, self.reload_at) = (Phase::Loading, None);
             (self.has_unopened, self.is_accepted, self.has_new_hole) = (false, false, false);
+            (self.sees_clearings, self.has_loss) = (client.sends_expired_values(link), false);
             self.refusals = Refusals::default();
             self.held.clear();
             self.values.begin_load(now.wall);

@@ -16,7 +16,7 @@ use super::facts::Known;
 use super::notices::{may_lack_key, unopened_fact};
 use super::refusals::check_source;
 use super::{Checker, OVERDUE_MS, SKEW_MS, State, Violation, World};
-use crate::code::DropReason;
+use crate::code::{DropReason, GapReason};
 use crate::collections::btree::BTreeMap;
 use crate::journal::Fact;
 use crate::{NodeId, Notice, Sources, Subscribe, WallMs};
@@ -241,8 +241,27 @@ impl<'a> Judge<'a> {
         })
     }
 
-    /// Rule 8, as far as keys are concerned.
+    /// Whether a station may lack a write that is dated at or after `from`.
+    fn may_have_lost_value(&self, from: WallMs) -> bool {
+        let world = &self.checker.world;
+        self.writes.values().flatten().any(|write| {
+            let published = write.published.map_or(write.fact.date, |at| at.date);
+            from <= write.fact.date
+                && (!world.still_keeps(write.fact.realm, published, self.date)
+                    || world.may_have_undone(write, self.date)
+                    || !world.is_everywhere(write, self.date))
+        })
+    }
+
+    /// Rule 8, as far as keys and the log's age are concerned.
     fn check_loss(&self, notice: &Notice) -> Option<Violation> {
+        if let Notice::Gap { from, reason, .. } = notice
+            && *reason == GapReason::AgedOut
+            && !self.may_have_lost_value(*from)
+        {
+            let text = format!("has reported a loss that nothing explains: {notice}");
+            return Some(self.violation(8, self.date, None, &text));
+        }
         let Notice::Unopened { reason, .. } = notice else {
             return None;
         };
@@ -280,8 +299,10 @@ impl<'a> Judge<'a> {
     }
 
     fn has_reported_gap(&self, write: &Known) -> bool {
-        let covers =
-            |it: &Notice| matches!(it, Notice::Gap { from, .. } if *from <= write.fact.date);
+        let covers = |it: &Notice| {
+            matches!(it, Notice::Gap { from, reason, .. }
+                if *from <= write.fact.date && *reason != GapReason::AgedOut)
+        };
         self.losses.iter().any(covers)
     }
 

@@ -377,7 +377,17 @@ impl Reader {
                     publication.expires_at,
                 ) => {}
             Kind::Publication(publication)
-                if self.last_values.is_some() && has_outlived_ttl(entry, &publication, log) => {}
+                if self.last_values.is_some() && has_outlived_ttl(entry, &publication, log) =>
+            {
+                // It only tells a view why the topic has no value, so it never causes a gap.
+                if to.support.expired_values
+                    && publication.object.len() <= out.max_object
+                    && self.wants(to, entry, &publication)
+                {
+                    self.milestones.unconfirmed += publication.object.len();
+                    out.event(to, publication.via, 0, publication.object);
+                }
+            }
             Kind::Publication(publication) if self.wants(to, entry, &publication) => {
                 match self.floor_above(to, &publication, out.now.wall) {
                     None => self.write_publication(to, entry, &publication, log, out),

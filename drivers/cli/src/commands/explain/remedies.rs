@@ -73,6 +73,9 @@ pub(super) fn remedy(code: &CodeInfo) -> Option<&'static str> {
         ("GapReason", "restored") => {
             "sub --last and views get this gap until each value is written again. to move a station without a gap, stop it and move its folder"
         }
+        ("GapReason", "aged_out") => {
+            "station --keep-last FILTER keeps last values beyond the log's age. on a backbone, publish them again within that age"
+        }
         ("GapReason", "peer_interrupted") => {
             "give the stations the same --keep, or raise station.limits.peer_ring_items. sub --last and views get this gap until each value is written again"
         }
