@@ -156,9 +156,17 @@ impl Presence {
             .for_each(|it| it.handle_clock(now, stated));
     }
 
-    pub(super) fn handle_refusal(&mut self, now: Instant, node: NodeId, reason: &'static str) {
+    pub(super) fn handle_refusal(
+        &mut self,
+        now: Instant,
+        node: NodeId,
+        reason: &'static str,
+        topic: Option<&str>,
+    ) {
+        // The operator of one realm must not learn the topics of another.
+        let topic = topic.filter(|_| self.activities(node).count() == 1);
         self.activities(node)
-            .for_each(|it| it.handle_refusal(now, reason));
+            .for_each(|it| it.handle_refusal(now, reason, topic));
     }
 
     /// A node's activity in each of its realms. A change of it is no news for a watcher.

@@ -74,6 +74,9 @@ pub struct MemberStatus {
     pub clock_offset_ms: Option<i64>,
     /// When the station last refused a publication or a subscription of it, and the reason's code.
     pub last_refusal: Option<(WallMs, &'static str)>,
+    /// The first 128 bytes of that refusal's topic or filter, unless the node is a member of
+    /// several realms. Escape it before printing.
+    pub refused_topic: Option<String>,
     /// The [lag](TopicInfo::lag) of its slowest subscription.
     pub lag: u64,
 }

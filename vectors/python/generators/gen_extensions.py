@@ -94,6 +94,8 @@ def family() -> Family:
     gen_presence.pages(f, partial(given, gen_presence.PRESENCE, "open"))
     with_activity = gen_presence.PRESENCE | gen_presence.ACTIVITY
     gen_presence.activities(f, partial(given, with_activity, "open"))
+    with_topics = with_activity | gen_presence.REFUSED_TOPICS
+    gen_presence.refused_topics(f, partial(given, with_topics, "open"))
     for count in (0, 8, 9):
         listed = given(PEER_LOGS, "open", enc(frame("outstanding", id=1, peers=bytes(32 * count))))
         if count <= 8:

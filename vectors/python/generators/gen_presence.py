@@ -17,6 +17,7 @@ from script import body
 
 PRESENCE = 65536
 ACTIVITY = 524288
+REFUSED_TOPICS = 1048576
 BITS = gen_passes.BITS | PRESENCE
 ASK = body("find_presence", id=1, realm=REALM, cursor=b"")
 
@@ -90,6 +91,30 @@ def activities(f: Family, given: Callable[[bytes], Json]) -> None:
         "with_a_control_in_a_reason": row(129) + activity(reason=b"a\x1b"),
     }.items():
         f.refuse(f"activity_{name}", page(rows), "bad_field")
+
+
+def refused_topics(f: Family, given: Callable[[bytes], Json]) -> None:
+    def page(topic: bytes, published: int = 129, cut: int = 0, more: bytes = b"") -> Json:
+        rows = row(129) + activity(published, reason=b"not_permitted") + bytes([len(topic)]) + topic
+        rows = rows[: len(rows) - cut] + more
+        return given(enc(frame("presence", **(PAGE | {"rows": rows}))))
+
+    for name, case in {
+        "before_another_row": page(b"demo/a", more=row()),
+        "without_a_fact": page(b"demo/a", published=128),
+        "with_a_control": page(b"demo/\x1b"),
+        "of_128_bytes": page("é".encode() * 64),
+    }.items():
+        f.accept(f"refused_topic_{name}", case, known=True)
+    for name, case in {
+        "of_129_bytes": page(b"a" * 129),
+        "that_is_no_utf_8": page(b"demo/\xff"),
+        "that_is_cut_short": page(b"demo/a", cut=1),
+        "that_is_missing": page(b"", cut=1),
+        "that_is_not_announced": page(b"demo/a", published=1),
+        "with_published_130": page(b"demo/a", published=130),
+    }.items():
+        f.refuse(f"refused_topic_{name}", case, "bad_field")
 
 
 def permissions() -> Family:

@@ -198,6 +198,8 @@ class K:
     presence_cursor_max = 32
     presence_last_state = 6
     presence_with_activity = 128
+    presence_with_topic = 128
+    presence_topic_max = 128
     presence_activity_bit = 524_288
     passes_life_ms = 86_400_000
     passes_filters = 16

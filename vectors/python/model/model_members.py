@@ -28,12 +28,30 @@ def are_rows(value: Any) -> bool:
         state = value[32] - has_activity * K.presence_with_activity if len(value) > 32 else 0
         rest = after_age_and_name(value[33:])
         if rest is not None and has_activity:
-            is_valid = len(rest) >= 17 and rest[0] <= 1 and is_uint(int.from_bytes(rest[1:9]))
-            rest = after_age_and_name(rest[17:]) if is_valid else None
+            rest = after_activity(rest)
         if rest is None or state > K.presence_last_state:
             return False
         value = rest
     return True
+
+
+def after_activity(data: bytes) -> bytes | None:
+    """What follows an activity and its topic, unless those are invalid."""
+    if len(data) < 17 or not is_uint(int.from_bytes(data[1:9])):
+        return None
+    has_topic = data[0] >= K.presence_with_topic
+    if data[0] - has_topic * K.presence_with_topic > 1:
+        return None
+    rest = after_age_and_name(data[17:])
+    if rest is None or not has_topic:
+        return rest
+    if not rest or len(rest) <= rest[0] or rest[0] > K.presence_topic_max:
+        return None
+    try:
+        rest[1 : 1 + rest[0]].decode()
+    except UnicodeDecodeError:
+        return None
+    return rest[1 + rest[0] :]
 
 
 def after_age_and_name(data: bytes) -> bytes | None:

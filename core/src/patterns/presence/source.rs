@@ -95,6 +95,7 @@ fn activity(now: Now, row: ActivityRow<'_>) -> Activity {
         silent_since: ago(row.silence_ms),
         clock_offset_ms: row.clock_offset_ms,
         last_refusal: row.refusal.map(|(age, reason)| (ago(age), reason.into())),
+        refused_topic: row.refused_topic.map(Into::into),
     }
 }
 

@@ -52,6 +52,8 @@ pub struct Activity {
     pub clock_offset_ms: Option<i64>,
     /// When a station last refused a publication or a subscription of it, and the reason's code.
     pub last_refusal: Option<(WallMs, String)>,
+    /// As in [`MemberStatus`](crate::MemberStatus::refused_topic). Escape it before printing.
+    pub refused_topic: Option<String>,
 }
 
 /// Whether a member is connected.

@@ -76,9 +76,11 @@ impl View {
         let (_, last_fact) = all().max_by_key(|(_, it)| (it.has_published, it.silent_since))?;
         let (_, last_link) =
             all().max_by_key(|(it, _)| (it.absence.is_none(), it.was_seen(), it.since.wall))?;
+        let (_, last_refused) = all().max_by_key(|&(_, it)| &it.last_refusal)?;
         Some(Activity {
             clock_offset_ms: last_link.clock_offset_ms,
-            last_refusal: all().filter_map(|(_, it)| it.last_refusal.clone()).max(),
+            last_refusal: last_refused.last_refusal.clone(),
+            refused_topic: last_refused.refused_topic.clone(),
             ..*last_fact
         })
     }

@@ -76,7 +76,8 @@ impl Station {
             has_published: activity.has_published,
             silent_since: ago(activity.silence_ms),
             clock_offset_ms: activity.clock_offset_ms,
-            last_refusal: activity.refusal.map(|(age, reason)| (ago(age), reason)),
+            last_refusal: (activity.refusal.map(|(age, _)| ago(age))).zip(row.activity.refusal()),
+            refused_topic: activity.refused_topic.map(String::from),
             lag: lags.max().unwrap_or(0),
         }
     }
@@ -142,9 +143,11 @@ impl Station {
         }
         let max_len = connection.state.max_object.min(MAX_PAGE);
         let name_of = |node| self.records.name_of(realm, node);
-        let shows_activity = self.links.connections.supports(link, capability::ACTIVITY)
-            && self.records.is_operator((link, peer), realm);
-        let page = roster.page(now, bookmark, shows_activity, max_len, name_of);
+        let supports = |bit| self.links.connections.supports(link, bit);
+        let shows_activity =
+            supports(capability::ACTIVITY) && self.records.is_operator((link, peer), realm);
+        let shows = (shows_activity, supports(capability::REFUSED_TOPICS));
+        let page = roster.page(now, bookmark, shows, max_len, name_of);
         let page = PresencePage {
             id,
             more: page.next.has_more,

@@ -24,6 +24,7 @@ pub(in crate::station) struct Activity {
 #[derive(Debug, Default)]
 struct Trouble {
     refusal: Option<(Instant, &'static str)>,
+    refused_topic: Option<Box<str>>,
     /// The wall time that the member has stated, and when it did. An offset would be wrong after a
     /// correction of the station's own clock.
     clock: Option<Now>,
@@ -53,11 +54,19 @@ impl Activity {
         }
     }
 
-    pub(super) fn handle_refusal(&mut self, now: Instant, reason: &'static str) {
-        self.trouble.get_or_insert_default().refusal = Some((now, reason));
+    pub(super) fn handle_refusal(
+        &mut self,
+        now: Instant,
+        reason: &'static str,
+        topic: Option<&str>,
+    ) {
+        let trouble = self.trouble.get_or_insert_default();
+        trouble.refusal = Some((now, reason));
+        trouble.refused_topic =
+            topic.map(|it| it[..it.floor_char_boundary(ActivityRow::MAX_TOPIC)].into());
     }
 
-    pub(in crate::station) fn describe(&self, now: Now) -> ActivityRow<'static> {
+    pub(in crate::station) fn describe(&self, now: Now) -> ActivityRow<'_> {
         let age = |at| now.mono.saturating_since(at).as_millis() as u64;
         let trouble = self.trouble.as_deref();
         let clock = trouble.and_then(|it| it.clock);
@@ -66,7 +75,13 @@ impl Activity {
             silence_ms: age(self.silent_since),
             clock_offset_ms: clock.and_then(|it| offset(now, it.wall.saturating_add(age(it.mono)))),
             refusal: (trouble.and_then(|it| it.refusal)).map(|(at, reason)| (age(at), reason)),
+            refused_topic: trouble.and_then(|it| it.refused_topic.as_deref()),
         }
+    }
+
+    /// The reason of the last refusal.
+    pub(in crate::station) fn refusal(&self) -> Option<&'static str> {
+        Some(self.trouble.as_ref()?.refusal?.1)
     }
 }
 

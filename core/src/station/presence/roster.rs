@@ -194,12 +194,12 @@ impl Roster {
     /// Encodes the changes after a bookmark, in at most `max_len` bytes.
     ///
     /// With `shows_activity`, the rows of a list of all members have that too. Those of later
-    /// changes never do.
+    /// changes never do. With `shows_topics`, the activity names the topic of a refusal.
     pub(in crate::station) fn page<'a>(
         &self,
         now: Now,
         bookmark: Option<Bookmark>,
-        shows_activity: bool,
+        (shows_activity, shows_topics): (bool, bool),
         max_len: usize,
         name_of: impl Fn(NodeId) -> Option<&'a str>,
     ) -> Page {
@@ -216,6 +216,9 @@ impl Roster {
         while let Some((serial, mut row)) = self.next_change(now, next) {
             let len = rows.len();
             row.activity = row.activity.filter(|_| shows_activity && !next.has_list);
+            if let Some(activity) = row.activity.as_mut().filter(|_| !shows_topics) {
+                activity.refused_topic = None;
+            }
             row.name = name_of(row.node).filter(|_| row.is_member);
             row.encode(&mut rows);
             if rows.len() > max_len {
@@ -236,7 +239,7 @@ impl Roster {
     }
 
     /// The first change after a bookmark, with its serial and without a name.
-    fn next_change<'a>(&self, now: Now, bookmark: Bookmark) -> Option<(u64, PresenceRow<'a>)> {
+    fn next_change(&self, now: Now, bookmark: Bookmark) -> Option<(u64, PresenceRow<'_>)> {
         let changed = self.by_serial.range(bookmark.after + 1..).next();
         let changed = changed.and_then(|(_, slot)| self.row(*slot));
         let departed = self.departed.range(bookmark.departed_after() + 1..).next();

@@ -14,6 +14,8 @@ use crate::{NodeId, RealmId, topic};
 const MAX_CURSOR: usize = 32;
 /// What a row adds to its state if the member's activity follows.
 const WITH_ACTIVITY: u8 = 128;
+/// What an activity adds to its first byte if the topic of the refusal follows.
+const WITH_TOPIC: u8 = 128;
 
 /// Asks a station for the changes of a realm's members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,26 +152,38 @@ pub(crate) struct ActivityRow<'a> {
     pub(crate) clock_offset_ms: Option<i64>,
     /// The age and the reason of the last refusal.
     pub(crate) refusal: Option<(u64, &'a str)>,
+    /// The start of that refusal's topic or filter. It can be any text.
+    pub(crate) refused_topic: Option<&'a str>,
 }
 
 impl<'a> ActivityRow<'a> {
+    /// The most bytes of `refused_topic`, so that a row fits the smallest frame.
+    pub(crate) const MAX_TOPIC: usize = 128;
+
     fn take(bytes: &mut &'a [u8]) -> Option<Self> {
-        let [published] = take_array(bytes).filter(|[flag]| *flag <= 1)?;
+        let [flags] = take_array(bytes).filter(|[flags]| *flags & !WITH_TOPIC <= 1)?;
         Some(Self {
-            has_published: published == 1,
+            has_published: flags & 1 == 1,
             silence_ms: take_age(bytes)?,
             clock_offset_ms: Some(i64::from_be_bytes(take_array(bytes)?)).filter(|ms| *ms != 0),
             refusal: Some((take_age(bytes)?, take_name(bytes)?)).filter(|(_, it)| !it.is_empty()),
+            refused_topic: match flags & WITH_TOPIC {
+                0 => None,
+                _ => Some(take_text(bytes).filter(|it| it.len() <= Self::MAX_TOPIC)?),
+            },
         })
     }
 
     #[cfg(feature = "alloc")]
     fn encode(&self, out: &mut Vec<u8>) {
-        out.push(self.has_published.into());
+        out.push(u8::from(self.has_published) + self.refused_topic.map_or(0, |_| WITH_TOPIC));
         out.extend(self.silence_ms.min(NUMBER_LIMIT - 1).to_be_bytes());
         out.extend(self.clock_offset_ms.unwrap_or(0).to_be_bytes());
         let (age_ms, reason) = self.refusal.unwrap_or_default();
         write_age_and_name(out, age_ms, reason);
+        if let Some(topic) = self.refused_topic {
+            write_text(out, topic);
+        }
     }
 }
 
@@ -181,18 +195,26 @@ fn take_age(bytes: &mut &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(take_array(bytes)?)).filter(|age| *age < NUMBER_LIMIT)
 }
 
+fn take_text<'a>(bytes: &mut &'a [u8]) -> Option<&'a str> {
+    let [len] = take_array(bytes)?;
+    str::from_utf8(bytes.split_off(..usize::from(len))?).ok()
+}
+
 /// Takes a text that is empty or follows the rule for names, so that it is safe to print.
 fn take_name<'a>(bytes: &mut &'a [u8]) -> Option<&'a str> {
-    let [len] = take_array(bytes)?;
-    let name = str::from_utf8(bytes.split_off(..usize::from(len))?).ok()?;
-    (name.is_empty() || topic::is_member_name(name)).then_some(name)
+    take_text(bytes).filter(|name| name.is_empty() || topic::is_member_name(name))
 }
 
 #[cfg(feature = "alloc")]
 fn write_age_and_name(out: &mut Vec<u8>, age_ms: u64, name: &str) {
     out.extend(age_ms.min(NUMBER_LIMIT - 1).to_be_bytes());
-    out.push(name.len() as u8);
-    out.extend(name.as_bytes());
+    write_text(out, name);
+}
+
+#[cfg(feature = "alloc")]
+fn write_text(out: &mut Vec<u8>, text: &str) {
+    out.push(text.len() as u8);
+    out.extend(text.as_bytes());
 }
 
 pub(super) fn read_rows(value: Value<'_>) -> Option<&[u8]> {

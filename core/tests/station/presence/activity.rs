@@ -1,7 +1,7 @@
 //! What a station tells its operator about silent members, and about those that come and go.
 
 use tidings::presence::Absence;
-use tidings::wire::capability::{ACTIVITY, PRESENCE, SLOW_LINKS};
+use tidings::wire::capability::{ACTIVITY, PRESENCE, REFUSED_TOPICS, SLOW_LINKS};
 use tidings::wire::{Frame, Publish, Route};
 use tidings::{ClientConfig, MemberStatus, Now, StationRef, WallMs, tally};
 
@@ -196,4 +196,30 @@ fn a_station_lists_64_changes_of_connections_and_counts_the_others() {
     assert_eq!(listed, Vec::from_iter((0..64).map(|it| (node(it), None))));
     assert_eq!(changes.unlisted, [(None, 6), (Some(Absence::Lost), 2)]);
     assert_eq!(rig.station.take_member_connections(), Default::default());
+}
+
+#[test]
+fn a_refusal_names_the_start_of_its_topic_only_to_a_watcher_with_that_capability() {
+    let mut rig = Rig::new(1, 512);
+    let (mut far, topic) = (rig.connect(0), format!("a/{}", "€".repeat(60)));
+    let fact = Fact {
+        topic: &topic,
+        ..dated(1, at(10 * MINUTE).wall)
+    };
+    rig.publish(&mut far, &fact);
+    let named = rig.member(at(rig.now)).refused_topic.unwrap();
+    assert_eq!(named, topic[..128]);
+    for bit in [0, REFUSED_TOPICS] {
+        let now = at(rig.now);
+        let mut watcher = Far::dial_as(&mut rig.station, now, signer(REALM_KEY), |link| {
+            (link.capabilities, link.max_frame) = (PRESENCE | ACTIVITY | bit, 512);
+        });
+        let _open = watcher.frame(&mut rig.station, now, &find(1, &[])).unwrap();
+        let bodies = watcher.read(&mut rig.station, now);
+        let Ok(Frame::Presence(page)) = Frame::decode_with(&bodies[0], PRESENCE) else {
+            panic!("no page: {bodies:?}");
+        };
+        assert_eq!(page.rows.ends_with(named.as_bytes()), bit != 0);
+        assert!(!page.more && !page.rows.is_empty());
+    }
 }

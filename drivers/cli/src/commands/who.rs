@@ -47,7 +47,7 @@ const MAX_LOOKUPS: usize = 16;
     mut_arg("realm", |arg| arg.help("The realm [default: that of DIR or --config]")),
     mut_arg("wait", |arg| arg.help("How long to wait for a station, and for its list to advance [default: 5s for a host to answer and 30s once it has, 40s for the list]")),
     after_help = "The operator's list also shows when a station last accepted a fact of each member, its last \
-refusal, and its clock if that was over a minute off when it connected. Calls and tallies are no \
+refusal with the topic, and its clock if that was over a minute off when it connected. Calls and tallies are no \
 facts, and a station's restart forgets all three. The changes of --follow lack them. The operator \
 also sees the folder's members that no station knows, as not_listed or lapsed.\n\n\
 JSON has name, id, state, reason and since, which is null for those members. The operator also gets \

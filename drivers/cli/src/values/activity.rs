@@ -23,24 +23,37 @@ pub(crate) struct Activity {
 pub(crate) struct Refusal {
     pub(crate) at: u64,
     reason: String,
+    /// The member chose this text, so it is printed with escapes.
+    topic: Option<String>,
 }
 
 impl Activity {
     pub(crate) fn in_view(it: presence::Activity) -> Self {
         let silence = (it.has_published, it.silent_since);
-        Self::new(silence, it.clock_offset_ms, it.last_refusal)
+        Self::new(
+            silence,
+            it.clock_offset_ms,
+            it.last_refusal,
+            it.refused_topic,
+        )
     }
 
     pub(crate) fn at_station(it: &MemberStatus) -> Self {
         let silence = (it.has_published, it.silent_since);
         let refusal = it.last_refusal.map(|(at, reason)| (at, reason.to_owned()));
-        Self::new(silence, it.clock_offset_ms, refusal)
+        Self::new(
+            silence,
+            it.clock_offset_ms,
+            refusal,
+            it.refused_topic.clone(),
+        )
     }
 
     fn new(
         (has_published, since): (bool, WallMs),
         clock_offset_ms: Option<i64>,
         refusal: Option<(WallMs, String)>,
+        topic: Option<String>,
     ) -> Self {
         Self {
             last_fact: has_published.then_some(since.as_millis()),
@@ -49,6 +62,7 @@ impl Activity {
             last_refusal: refusal.map(|(at, reason)| Refusal {
                 at: at.as_millis(),
                 reason,
+                topic,
             }),
         }
     }
@@ -62,7 +76,10 @@ impl fmt::Display for Activity {
         let parts = [
             (self.clock_offset_ms)
                 .map(|ms| format!("clock was {} the station", format::clock_offset(ms))),
-            (self.last_refusal.as_ref()).map(|it| format!("{} {} ago", it.reason, age(it.at))),
+            self.last_refusal.as_ref().map(|it| match &it.topic {
+                Some(topic) => format!("{} on {topic:?} {} ago", it.reason, age(it.at)),
+                None => format!("{} {} ago", it.reason, age(it.at)),
+            }),
             (self.last_fact).map(|at| format!("last fact {} ago", age(at))),
             (self.no_fact_since).map(|at| format!("no fact since {}", format::clock(at, now))),
         ];
