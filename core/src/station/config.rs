@@ -380,6 +380,8 @@ impl StationConfig {
             | capability::PASSES
             | capability::PRESENCE
             | capability::ACTIVITY
+            | capability::REFUSED_TOPICS
+            | capability::EXPIRED_VALUES
             | capability::ADVERTISED
             | capability::WORKERS
             | bit(self.has_credit, capability::CREDIT)

@@ -103,6 +103,10 @@ impl Reports {
         self.topic = topic.or_else(|| self.topic.take());
     }
 
+    pub(super) fn named_topic(&self) -> Option<&str> {
+        self.topic.as_deref()
+    }
+
     pub(super) fn record_refusal(
         &mut self,
         now: Now,

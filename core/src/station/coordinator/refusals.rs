@@ -61,7 +61,8 @@ impl Station {
     ) {
         let sender = (self.links.remote_id(link), self.link_address(link));
         if let Some(node) = sender.0.filter(|_| code != DiagnosticCode::NearLimit) {
-            self.presence.handle_refusal(now.mono, node, reason);
+            let topic = self.reports.named_topic();
+            self.presence.handle_refusal(now.mono, node, reason, topic);
         }
         let pass_name = self.records.named_holder(link).map(|(_, name)| name);
         let unpermitted = sender
