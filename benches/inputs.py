@@ -148,7 +148,8 @@ def cost_of_facts(command: str, rules: int) -> float:
 
 def measure(options: Namespace) -> bool:
     command, is_met = options.tidings, True
-    with serving([command, "up", "team", "--group=demo/acme", "--listen=tcp://127.0.0.1:0"]):
+    flags = ["--group=demo/acme", "--keep=7d", "--listen=tcp://127.0.0.1:0"]
+    with serving([command, "up", "team", *flags]):
         pass
     print("| Oversized input | Seconds | MiB |\n|---|--:|--:|")
     with serving([command, "station", "--listen", "tcp://127.0.0.1:0"]) as (_, station):

@@ -9,7 +9,7 @@ start_realm() {
     scratch=$(mktemp -d)
     trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$scratch"' EXIT
     cd "$scratch"
-    "$TIDINGS" up realm --group demo/acme --listen tls://127.0.0.1:0 "$@" >up.log 2>&1 &
+    "$TIDINGS" up realm --group demo/acme --keep 7d --listen tls://127.0.0.1:0 "$@" >up.log 2>&1 &
     wait_for up.log "is ready"
 }
 

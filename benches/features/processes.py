@@ -93,10 +93,10 @@ class Run:
                 self.output(CERTIFY)
                 line += " --tls --tlscert server.pem --tlskey server.key"
         elif self.work.private:
-            line = "tidings up team --group bench/load --listen tls://127.0.0.1:0"
+            line = "tidings up team --group bench/load --keep 7d --listen tls://127.0.0.1:0"
             ready = "group bench/load is (ready)"
         else:
-            line = "tidings station --data data --keep bench --listen tcp://127.0.0.1:0"
+            line = "tidings station --data data --keep bench=1d --listen tcp://127.0.0.1:0"
             ready = r"(tcp://\w+@127\.0\.0\.1:\d+)\s"
         server = self.start(line.split())
         self.address = server.expect(ready)[1]

@@ -85,7 +85,7 @@ pub(crate) fn run(args: &Args, tidings: PathBuf) -> Result<()> {
 /// Returns `None` if the system has no mesh and the fault needs one.
 fn play(fault: &Fault, system: System, tidings: &Path) -> Result<Option<Tally>> {
     let commands: Box<dyn Commands> = match server::broker(system)? {
-        None => Box::new(Tidings::new(tidings, "--keep demo")),
+        None => Box::new(Tidings::new(tidings, "--keep demo=1d")),
         Some(_) if fault.layout != Layout::Lone => return Ok(None),
         Some(server) => Box::new(Broker::new(system, server)?),
     };

@@ -74,7 +74,9 @@ impl Site<'_> {
                 station,
             });
         };
-        let up = self.start_up(&format!("--group {GROUP} --listen tcp://127.0.0.1:0"))?;
+        let up = self.start_up(&format!(
+            "--group {GROUP} --keep 7d --listen tcp://127.0.0.1:0"
+        ))?;
         run_in(
             self.folder.path(),
             Command::new(self.tidings).args(["invite", FOLDER, "reader"]),

@@ -67,7 +67,7 @@ fn measure(tidings: &Path, count: u64) -> Result<report::Column> {
         command
     };
     let up = Process::start(&mut command(
-        "up team --group bench/site --listen tcp://127.0.0.1:0",
+        "up team --group bench/site --keep 7d --listen tcp://127.0.0.1:0",
     ))?;
     while !up
         .line(STARTUP)?

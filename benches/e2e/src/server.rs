@@ -166,7 +166,7 @@ impl Servers {
         let mut command = Command::new(&programs.tidings);
         command.args(["station", "--listen", &format!("{scheme}://127.0.0.1:0")]);
         if system == System::Kept {
-            command.args(["--keep", REALM, "--data"]);
+            command.args(["--keep", &format!("{REALM}=1d"), "--data"]);
             command.arg(self.folder.path().join("data"));
         }
         if system == System::Backbone {
@@ -189,6 +189,7 @@ impl Servers {
             realm::FOLDER,
             "--group",
             GROUP,
+            "--keep=7d",
             "--listen",
             "tls://127.0.0.1:0",
         ]);

@@ -2,7 +2,8 @@
 //! `tls`.
 //!
 //! `driver.rs` has its loop, `system.rs` its clocks, socket and files, and `invitation.rs` its
-//! settings. Start `tidings up team --group demo/acme --listen tls://127.0.0.1:7400`, and then run:
+//! settings. Start `tidings up team --group demo/acme --keep 7d --listen tls://127.0.0.1:7400`,
+//! and then run:
 //!
 //! ```sh
 //! tidings keygen device.key

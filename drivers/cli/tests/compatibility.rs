@@ -283,7 +283,7 @@ fn a_large_position_keeps_its_sequences_and_the_span_of_the_forgotten_ones() {
         assert_eq!(released.expiries().is_some(), has_forgotten);
 
         let data = files.path(&format!("{name}-data"));
-        let station = Station::start(&["--data", &data, "--keep", "demo"]);
+        let station = Station::start(&["--data", &data, "--keep", "demo=1d"]);
         let at = format!("--station={}", station.address);
         assert!(run(&["pub", "demo/new", "-m", "new", &at]).status.success());
         let sub = ["sub", "demo/**", "--from=open", "--until-now", &at];
@@ -707,7 +707,7 @@ fn the_outbox_of_a_killed_process_delivers_its_facts() {
         "{status}"
     );
 
-    let station = Station::start(&["--data", &files.path("data"), "--keep", "demo"]);
+    let station = Station::start(&["--data", &files.path("data"), "--keep", "demo=1d"]);
     let shared = ["--keys", &keys, "--station", &station.address];
     let sent = run(&[&["outbox", "send", &outbox, "--key", &key][..], &shared].concat());
     assert!(sent.status.success(), "{}", stderr(&sent));
@@ -721,7 +721,7 @@ fn the_outbox_of_a_killed_process_delivers_its_facts() {
 #[test]
 fn an_outbox_with_small_pages_delivers_its_facts() {
     let (files, outbox) = (Files::new(), Files::of("outbox-v2"));
-    let station = Station::start(&["--data", &files.path("data"), "--keep", "demo"]);
+    let station = Station::start(&["--data", &files.path("data"), "--keep", "demo=1d"]);
     let at = format!("--station={}", station.address);
     let key = files.path("node.key");
     let sent = run(&["outbox", "send", &outbox.path(""), "--key", &key, &at]);
@@ -734,7 +734,7 @@ fn an_outbox_with_small_pages_delivers_its_facts() {
 #[test]
 fn an_outbox_with_a_cut_fact_delivers_that_after_its_other_topics() {
     let (files, outbox) = (Files::new(), Files::of("cut-v1"));
-    let station = Station::start(&["--data", &files.path("data"), "--keep", "demo"]);
+    let station = Station::start(&["--data", &files.path("data"), "--keep", "demo=1d"]);
     let at = format!("--station={}", station.address);
     let key = files.path("node.key");
     let sent = run(&["outbox", "send", &outbox.path(""), "--key", &key, &at]);

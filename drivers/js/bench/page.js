@@ -34,7 +34,8 @@ async function scoped(body) {
  */
 async function pageRate(scope, isLive) {
   const origin = await serveFiles(scope, PACKAGE);
-  const server = await station(scope, { flags: ["--keep", "bench", "--websocket-origin", origin] });
+  const flags = ["--keep", "bench=1d", "--websocket-origin", origin];
+  const server = await station(scope, { flags });
   const browser = await launch();
   defer(scope, () => browser.close());
   const page = await (await profile(scope, browser)).newPage();

@@ -159,7 +159,8 @@ def server(command, free_address):
 @pytest.fixture
 def team(command):
     """A realm of `tidings up` with the members alice and bob."""
-    up = command("up team --group demo/acme --presence members --listen tcp://127.0.0.1:0")
+    flags = "--keep 7d --presence members --listen tcp://127.0.0.1:0"
+    up = command(f"up team --group demo/acme {flags}")
     up.expect("invite team")
     for name in "alice", "bob":
         command(f"invite team {name}").finish()

@@ -166,7 +166,7 @@ def test_cancellation_at_random_moments_loses_and_repeats_nothing(station):
 
 
 def test_a_cancelled_wait_leaves_nothing_behind(server):
-    station = server("--data data --keep demo --may-publish demo/a=open")
+    station = server("--data data --keep demo=1d --may-publish demo/a=open")
 
     async def cancel(call):
         with pytest.raises(asyncio.TimeoutError) as raised:

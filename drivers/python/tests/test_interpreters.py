@@ -112,7 +112,7 @@ def abandoned(server, script):
     """Starts a script that submits three facts after its station has died, and then ends."""
 
     def start(options="", end=""):
-        station = server("--data data --keep demo")
+        station = server("--data data --keep demo=1d")
         code = f"""
             import sys, tidings
             node = tidings.open(sys.argv[1], {options})
@@ -134,7 +134,7 @@ def abandoned(server, script):
 def test_the_exit_hook_waits_for_a_station_to_return(abandoned, server):
     child = abandoned()
     child.expect("waiting up to")
-    server("--data data --keep demo", child.address)
+    server("--data data --keep demo=1d", child.address)
     child.finish()
     with tidings.open(child.address) as node:
         assert payloads(history(node)) == [0, 1, 2]

@@ -14,7 +14,7 @@ from tidings import aio
 @pytest.fixture
 def station(server):
     """A station that a test can stop, so that calls must wait."""
-    return server("--data data --keep demo")
+    return server("--data data --keep demo=1d")
 
 
 def resume_and_block_the_loop(station, seconds):

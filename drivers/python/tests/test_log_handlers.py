@@ -28,7 +28,7 @@ def start(request, server, script):
     """Runs code after its station has stopped."""
 
     def start(code):
-        station = server("--data data --keep demo")
+        station = server("--data data --keep demo=1d")
         child = script(HANDLER + code, station.address, request.param)
         child.expect("ready")
         station.signal(signal.SIGSTOP)

@@ -125,7 +125,7 @@ def test_every_submitted_fact_survives_a_kill(is_online, nowhere, station, node,
 
 
 def test_a_child_sends_after_its_parent_is_killed_while_sending(server, key, script):
-    station = server("--data data --keep demo")
+    station = server("--data data --keep demo=1d")
     parent = script(
         """
         import os, sys, time, tidings

@@ -84,7 +84,7 @@ def test_a_notice_names_the_outstanding_peer_of_a_kept_mesh(server, command):
     absent = server("--key absent.key")
     absent.kill()
     address = f"tcp://{peer}@" + absent.address.rpartition("@")[2].removeprefix("tcp://")
-    station = server(f"--key own.key --keep demo --data log --peer {address}")
+    station = server(f"--key own.key --keep demo=1d --data log --peer {address}")
     with tidings.open(station.address) as node:
         notice = next(iter(node.read("demo/a", sources="open", since="start")))
     assert (notice.notice, notice.peer, notice.is_loss) == ("outstanding", peer, False)

@@ -134,7 +134,7 @@ def app(request, respond):
 
 
 def test_under_gevent_health_answers_while_sends_wait_for_a_station(server, gunicorn):
-    station = server("--data data --keep demo")
+    station = server("--data data --keep demo=1d")
     Path("wsgi.py").write_text(WSGI)
     web = gunicorn(f"wsgi:app --worker-class gevent --env STATION={station.address}")
     assert ask(web, "/health") == (200, {"waiting": 0})

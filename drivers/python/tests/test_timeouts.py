@@ -29,7 +29,7 @@ def interface(request):
 
 
 def test_a_call_that_times_out_says_whether_its_fact_may_arrive(interface, server):
-    station = server("--data data --keep demo")
+    station = server("--data data --keep demo=1d")
     node = result(interface.open(station.address))
     station.signal(signal.SIGSTOP)
     error = timed_out(node.send, "demo/a", "taken", timeout=0.01)

@@ -203,7 +203,7 @@ async fn await_address(folder: &Folder) -> Result<NodeConfig, Failure> {
             _ if Instant::now() < deadline => sleep(Duration::from_millis(50)).await,
             _ => {
                 return Err(Failure::usage(format!(
-                    "cannot use {folder}: no station has run there. check the name, or start {} up {folder} --group PREFIX",
+                    "cannot use {folder}: no station has run there. check the name, or start {} up {folder} --group PREFIX --keep AGE",
                     format::program()
                 )));
             }

@@ -22,7 +22,7 @@ peers = []                             # all stations of the mesh, as "tls://NOD
 #mesh_name = "example"                 # peers with different names refuse each other
 interest_interval = "50ms"             # how long subscription changes are gathered for peers; at most 500ms
 #data = "data"                         # the folder for kept realms and records; trust needs it, or a backbone
-keep = []                              # realms to store in that folder, as "REALM=7d", "REALM=forever", or "REALM" for at least 24h
+keep = []                              # realms to store in that folder, as "REALM=7d" or "REALM=forever"; a new log needs the age
 #keep_bytes = "4GiB"                   # the size limit of a kept realm or a backbone's stream
 #keep_full = "refuse"                  # a full realm refuses publications, as by default; "evict" removes its oldest entries
 #keep_quota = "100MiB"                 # what one publisher may add to such a realm in a day of UTC; no limit by default

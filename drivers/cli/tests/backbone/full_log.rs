@@ -116,7 +116,7 @@ async fn a_stream_that_evicted_by_default_goes_on_doing_so_only_if_it_is_full() 
 async fn a_publisher_has_one_quota_at_all_stations() {
     avoid_midnight();
     let Some(nats) = Nats::start("") else { return };
-    let flags = ["--keep=demo", "--keep-quota=250kB"];
+    let flags = ["--keep=demo=1d", "--keep-quota=250kB"];
     let stations = [0; 2].map(|_| Watched::start(&nats.url(), &flags));
     let key = folder("quota").join("key");
     let id = run(&["keygen", key.to_str().unwrap()]);
@@ -144,7 +144,7 @@ async fn a_quota_outlasts_a_kill_of_the_station() {
     let key = folder("lasting-quota").join("key");
     run(&["keygen", key.to_str().unwrap()]);
     for expected in [[true, true], [true, false], [false, false]] {
-        let station = Watched::start(&nats.url(), &["--keep=demo", "--keep-quota=250kB"]);
+        let station = Watched::start(&nats.url(), &["--keep=demo=1d", "--keep-quota=250kB"]);
         // The last values wait until the station has read the stream.
         let mut reader = subscribe(&station, request("demo/a").history(Start::Last)).await;
         read_until(&mut reader, "caught_up").await;

@@ -86,7 +86,7 @@ async fn a_station_names_a_message_with_a_malformed_header_and_reads_on() {
 async fn no_malformed_header_stops_a_start_a_replay_a_backup_or_an_upload() {
     let Some(nats) = Nats::start("") else { return };
     let (mut site, mut other) = (Site::new(), OtherClient::connect(&nats));
-    site.station = nats.station(&["--keep=demo"]);
+    site.station = nats.station(&["--keep=demo=1d"]);
     let records = nats.config(LONG_RECORDS).await.subjects.remove(0);
     // Each new station meets the previous header as the stream's last message.
     for (header, round) in MALFORMED.into_iter().zip(0..) {
@@ -118,7 +118,7 @@ fn a_realm_works_while_malformed_headers_keep_coming() {
         return;
     };
     let (mut site, mut other) = (Site::new(), OtherClient::connect(&cluster[0]));
-    site.station = cluster[0].station(&["--keep=demo"]);
+    site.station = cluster[0].station(&["--keep=demo=1d"]);
     site.publish("--wait 100s", "0\n").exits(0);
     let (running, stopped) = channel::<()>();
     let writer = std::thread::spawn(move || {

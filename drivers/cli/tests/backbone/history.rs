@@ -80,7 +80,7 @@ async fn only_a_stated_age_shortens_that_of_the_stream() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_service_takes_the_last_value_back_from_a_later_run_of_its_key() {
     let Some(nats) = Nats::start("") else { return };
-    let station = nats.station(&["--keep", "demo"]);
+    let station = nats.station(&["--keep", "demo=1d"]);
     let key = crate::common::folder("backbone").join("key");
     let key = key.to_str().unwrap();
     assert!(run(&["keygen", key]).status.success());

@@ -12,7 +12,7 @@ use crate::common::wait_until;
 #[tokio::test(flavor = "multi_thread")]
 async fn the_metrics_of_a_kept_realm_follow_its_stream() {
     let Some(nats) = Nats::start("") else { return };
-    let station = Watched::start(&nats.url(), &["--keep=demo"]);
+    let station = Watched::start(&nats.url(), &["--keep=demo=1d"]);
     publish(&connect(&station).await, 0..20).await;
     let stream = nats.jetstream().await.get_stream(log_stream()).await;
     let stored = stream.unwrap().cached_info().state.bytes;
@@ -30,7 +30,7 @@ async fn the_metrics_of_a_kept_realm_follow_its_stream() {
 #[ignore = "idles for 150 s"]
 async fn idle_stations_store_a_tenth_of_a_heartbeat_every_five_seconds() {
     let Some(nats) = Nats::start("") else { return };
-    let stations = [(); 3].map(|()| nats.station(&["--keep=demo"]));
+    let stations = [(); 3].map(|()| nats.station(&["--keep=demo=1d"]));
     let (mut reader, _) = read_three(&stations[0]).await;
     let mut stream = nats
         .jetstream()
@@ -52,7 +52,7 @@ async fn a_server_that_becomes_a_cluster_gets_three_replicas_or_a_warning() {
     let (Some(mut lone), Some(mut cluster)) = (Nats::start(""), Nats::cluster()) else {
         return;
     };
-    let station = Watched::start(&lone.url(), &["--keep=demo"]);
+    let station = Watched::start(&lone.url(), &["--keep=demo=1d"]);
     cluster[0].stop();
     lone.restart(|folder| {
         std::fs::copy(cluster[0].folder.join("conf"), folder.join("conf")).unwrap();

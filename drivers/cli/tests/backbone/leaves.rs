@@ -56,7 +56,7 @@ async fn a_lone_leaf_node_is_not_taken_for_a_cluster() {
     let Some(leaf) = Nats::start_plain(&settings(&port)[1]) else {
         return;
     };
-    let station = Watched::start(&leaf.url(), &["--keep=demo"]);
+    let station = Watched::start(&leaf.url(), &["--keep=demo=1d"]);
     publish(&connect(&station).await, 0..1).await;
     assert!(!station.log().contains("one replica"));
     assert_eq!(leaf.config(&log_stream()).await.num_replicas, 1);
@@ -108,7 +108,7 @@ impl Linked {
     }
 
     fn far_station(&self, flag: &str) -> Watched {
-        Watched::start(&self.leaf.url(), &[&self.domain, "--keep=demo", flag])
+        Watched::start(&self.leaf.url(), &[&self.domain, "--keep=demo=1d", flag])
     }
 
     /// Backs the realm up and uploads it again, both through the leaf node. Returns a station that
@@ -142,7 +142,7 @@ fn a_long_fact_arrives_through_a_leaf_node_that_was_down_when_it_was_stored() {
         return;
     };
     let mut site = Site::new();
-    site.station = linked.hub.station(&["--keep=demo"]);
+    site.station = linked.hub.station(&["--keep=demo=1d"]);
     let far = linked.far_station("-v");
     let line = format!("sub demo/a --from open --station {}", far.address);
     let reader = site.start(&line).awaits("carried by");
@@ -167,7 +167,7 @@ async fn a_backup_through_a_leaf_node_is_whole_if_long_facts_begin_and_end_the_s
         return;
     };
     let mut site = Site::new();
-    site.station = linked.hub.station(&["--keep=demo"]);
+    site.station = linked.hub.station(&["--keep=demo=1d"]);
     let lines = long_line("a") + "short\n" + &long_line("b");
     site.publish("--wait 100s", &lines).exits(0);
     site.station.process.signal("-KILL");
@@ -201,7 +201,7 @@ async fn long_messages_with_malformed_headers_hide_no_fact_behind_a_leaf_node() 
         return;
     };
     let (mut site, mut other) = (Site::new(), OtherClient::connect(&linked.hub));
-    site.station = linked.hub.station(&["--keep=demo"]);
+    site.station = linked.hub.station(&["--keep=demo=1d"]);
     let records = linked.hub.config(LONG_RECORDS).await.subjects.remove(0);
     let (lines, longest) = (
         ["a", "b"].map(long_line),
@@ -214,7 +214,7 @@ async fn long_messages_with_malformed_headers_hide_no_fact_behind_a_leaf_node() 
     }
     other.store(&records, NO_COLON, &longest);
 
-    let far = Watched::spawn(&linked.leaf.url(), &[&linked.domain, "--keep=demo"]);
+    let far = Watched::spawn(&linked.leaf.url(), &[&linked.domain, "--keep=demo=1d"]);
     wait_until(|| {
         linked.assert_never_cut();
         far.log().contains("skipping the headers")

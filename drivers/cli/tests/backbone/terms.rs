@@ -34,7 +34,7 @@ fn replay(realm: &Realm, station: &Watched, source: &str) -> (String, String) {
 #[test]
 #[ignore = "slow"]
 fn a_revoked_members_facts_stay_readable_at_every_station_until_its_key_is_stolen() {
-    let Some(mut realm) = Realm::with_flags(Nats::start(""), &["--keep=demo"]) else {
+    let Some(mut realm) = Realm::with_flags(Nats::start(""), &["--keep=demo=1d"]) else {
         return;
     };
     let other = realm.station();

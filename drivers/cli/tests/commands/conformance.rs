@@ -237,7 +237,8 @@ fn history_does_not_apply_if_another_realm_is_kept() {
 }
 
 fn keeping(realm: &str) -> Station {
-    Station::start(&["--data", folder("kept").to_str().unwrap(), "--keep", realm])
+    let keep = format!("--keep={realm}=1d");
+    Station::start(&["--data", folder("kept").to_str().unwrap(), &keep])
 }
 
 /// Runs all cases. Expects `passed` to pass, and `left_out` not to apply for this `reason`.

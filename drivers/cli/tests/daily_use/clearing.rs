@@ -6,7 +6,7 @@ use crate::daily_use::site::{Process, Site};
 const DESK: &str = "--config desk/node.toml";
 
 fn up(site: &Site) -> Process {
-    site.start("up team --group demo/acme --listen tcp://127.0.0.1:PORT")
+    site.start("up team --group demo/acme --keep 7d --listen tcp://127.0.0.1:PORT")
         .awaits("invite team")
 }
 

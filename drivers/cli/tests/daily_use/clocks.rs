@@ -99,7 +99,7 @@ fn drops_are_reported_before_the_end_and_name_the_clock() {
 #[ignore = "slow"]
 fn a_member_without_keys_names_its_clock_or_its_link_and_not_the_distributor() {
     let Some(site) = Site::shifted() else { return };
-    let up = site.start("up team --group demo/acme --listen tcp://127.0.0.1:PORT");
+    let up = site.start("up team --group demo/acme --keep 7d --listen tcp://127.0.0.1:PORT");
     let up = up.awaits("invite team");
     site.start("invite team pump").exits(0);
     let clock = site.folder.join("own-clock");

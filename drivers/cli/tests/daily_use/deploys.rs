@@ -56,7 +56,7 @@ impl Drop for Stop<'_> {
 /// Replaces the process of each of these `members` in turn, `count` times in all.
 fn deploy(members: &[&str], count: usize) {
     let site = Site::new();
-    let up = site.start("up team --group demo/acme --listen tcp://127.0.0.1:PORT");
+    let up = site.start("up team --group demo/acme --keep 7d --listen tcp://127.0.0.1:PORT");
     let _up = up.awaits("invite team");
     for name in members.iter().chain(&["desk"]) {
         site.start(&format!("invite team {name}")).exits(0);

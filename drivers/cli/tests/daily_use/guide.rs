@@ -27,7 +27,7 @@ impl Team {
 
     fn up(&self) -> Process {
         // One test also reads a topic outside the group.
-        let up = "up team --group demo/acme --listen tcp://127.0.0.1:PORT --sealed demo/acme/**";
+        let up = "up team --group demo/acme --keep 7d --listen tcp://127.0.0.1:PORT --sealed demo/acme/**";
         self.0.start(up).awaits("invite team")
     }
 

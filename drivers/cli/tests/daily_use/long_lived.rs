@@ -21,7 +21,7 @@ struct Log {
 
 impl Log {
     fn start() -> Option<Self> {
-        let (site, _station, _) = monitored_at(Site::shifted()?, "--data data --keep demo");
+        let (site, _station, _) = monitored_at(Site::shifted()?, "--data data --keep demo=1d");
         Some(Self {
             publisher: Publisher::connect(&site.station),
             site,

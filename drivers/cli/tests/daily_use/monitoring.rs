@@ -27,7 +27,7 @@ pub(crate) fn full_station() -> (Site, (Process, TcpListener), String) {
     let (listener, peer) = silent_peer(&site, "peer.key");
     let peer = peer.replace("tls://", "tcp://");
     let (site, station, http) =
-        monitored_at(site, &format!("--data data --keep kept --peer {peer}"));
+        monitored_at(site, &format!("--data data --keep kept=1d --peer {peer}"));
     (site, (station, listener), http)
 }
 
@@ -120,7 +120,7 @@ fn only_a_local_request_learns_why_the_health_check_fails() {
 #[ignore = "slow"]
 fn status_and_top_name_the_members_of_up_and_the_metrics_do_not() {
     let site = Site::new();
-    let up = "up team --group demo/acme --listen tcp://127.0.0.1:0 --metrics 127.0.0.1:0";
+    let up = "up team --group demo/acme --keep 7d --listen tcp://127.0.0.1:0 --metrics 127.0.0.1:0";
     let up = site.start(up).awaits("invite team");
     let http = between(&up.err(), "http://", "/metrics");
     site.start("invite team alice").exits(0);
@@ -263,7 +263,7 @@ fn json_logs_have_links_and_sources_but_no_payloads_or_control_characters() {
 fn the_highest_verbosity_logs_frames_without_their_content() {
     let site = Site::new();
     let logs = "-vvv --log-format json";
-    let realm = "--group demo/acme --sealed demo/acme/**";
+    let realm = "--group demo/acme --keep 7d --sealed demo/acme/**";
     let up = format!("up team {realm} --listen tcp://127.0.0.1:PORT {logs}");
     let up = site.start(&up).awaits("invite team");
     site.start("invite team pump").exits(0);

@@ -23,7 +23,7 @@ const HISTORY: &str = "--from invited --config bob/node.toml --since start";
 /// A realm in which alice has an invitation, and bob a folder.
 fn realm() -> (Site, Process) {
     let site = Site::new();
-    let up = site.start("up team --group demo/acme --listen tls://127.0.0.1:PORT");
+    let up = site.start("up team --group demo/acme --keep 7d --listen tls://127.0.0.1:PORT");
     let up = up.awaits("invite team");
     let invitation = site.start("invite team alice --json").exits(0).out();
     assert!(invitation.contains("tls://"));

@@ -62,7 +62,7 @@ fn the_example_passes_every_conformance_case_of_a_station_over_tls() {
 #[ignore = "slow"]
 fn as_an_untrusted_relay_it_carries_sealed_facts_and_keeps_them_and_a_revocation_across_a_kill() {
     let site = Site::new();
-    let up = site.start("up team --group demo/acme --listen tcp://127.0.0.1:PORT");
+    let up = site.start("up team --group demo/acme --keep 7d --listen tcp://127.0.0.1:PORT");
     let up = up.awaits("invite team");
     let port = reserve_port();
     let at = port.local_addr().unwrap().to_string();

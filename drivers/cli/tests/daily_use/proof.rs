@@ -187,7 +187,7 @@ fn only_a_permitted_reader_that_asks_gets_tallies_and_only_from_a_log() {
     let rules = format!(
         "--may-publish demo/a={app} --may-subscribe demo/a=open --may-subscribe demo/**={app} --may-subscribe demo/_tally={wide}"
     );
-    let (_station, at) = super::mesh::station(&site, &format!("--data d --keep demo {rules}"));
+    let (_station, at) = super::mesh::station(&site, &format!("--data d --keep demo=1d {rules}"));
     let line = format!("pub demo/a -m one --key app --outbox o --tally 1h --station {at}");
     site.start(&line).exits(0);
     let read = |filter: &str, key: &str, flags: &str| {

@@ -9,7 +9,7 @@ const WORKERS: usize = 32;
 #[test]
 #[ignore = "slow"]
 fn the_workers_of_one_key_cause_no_loss_notice_live_in_a_replay_or_for_a_reader_that_joins() {
-    let (site, _station, _) = monitored("--data data --keep demo");
+    let (site, _station, _) = monitored("--data data --keep demo=1d");
     site.keygen("key");
     let (live, mut joined) = (site.sub(""), None);
     let mut workers = Vec::from_iter((0..WORKERS).map(|_| site.publish("--key key", "")));

@@ -164,6 +164,15 @@ impl Site {
         self.start(&format!("pub demo/a AT {flags}")).feed(input)
     }
 
+    /// Adds the age that a new folder `team` needs to the `flags` of `up`, unless they have one.
+    pub(crate) fn with_age(&self, flags: &str) -> String {
+        let operator = fs::read_to_string(self.folder.join("team/operator.toml"));
+        match operator.is_ok_and(|text| text.contains("://")) || flags.contains("--keep ") {
+            true => flags.to_owned(),
+            false => format!("--keep 7d {flags}"),
+        }
+    }
+
     /// Creates a key and returns its node id.
     pub(crate) fn keygen(&self, name: &str) -> String {
         self.start(&format!("keygen {name}"))

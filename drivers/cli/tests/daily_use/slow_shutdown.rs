@@ -34,7 +34,7 @@ fn the_deadline_waits_for_a_slow_disk_to_save_the_position() {
 
 #[test]
 fn a_station_with_a_stalled_subscriber_logs_its_totals_after_two_signals() {
-    let (site, station, _) = monitored_at(Site::new(), "--data data --keep demo");
+    let (site, station, _) = monitored_at(Site::new(), "--data data --keep demo=1d");
     let (_reader, writer) = std::io::pipe().unwrap();
     let _stalled = site.sub_with("", |command| command.stdout(writer));
     let line = "x".repeat(199) + "\n";

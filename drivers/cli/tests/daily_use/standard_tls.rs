@@ -14,8 +14,9 @@ impl Realm {
     /// Has the members alice and bob, and the key of a stranger. `None` without Node.
     fn start() -> Option<Self> {
         let site = is_available("node --version").then(Site::new)?;
-        let up = site
-            .start("up team --group demo/acme --sealed demo/acme/** --listen tls://127.0.0.1:0");
+        let up = site.start(
+            "up team --group demo/acme --keep 7d --sealed demo/acme/** --listen tls://127.0.0.1:0",
+        );
         let _up = up.awaits("invite team");
         site.start("invite team alice").exits(0);
         site.start("invite team bob").exits(0);

@@ -12,7 +12,7 @@ const EXPORT: &str = "sub demo/** --from open --since start --until-now AT";
 
 #[test]
 fn a_refused_export_fails_after_its_wait_and_a_live_reader_keeps_asking() {
-    let flags = "--data data --keep demo --admit demo=none";
+    let flags = "--data data --keep demo=1d --admit demo=none";
     let (site, _station, _) = monitored_at(Site::new(), flags);
     let mut live = site.start("sub demo/** --from open --wait 1s AT");
     let exports = [("--wait 1s", "1.0 s"), ("", "5.0 s")]
@@ -29,7 +29,7 @@ fn a_refused_export_fails_after_its_wait_and_a_live_reader_keeps_asking() {
 #[test]
 #[ignore = "slow"]
 fn an_export_that_loses_its_station_prints_what_it_has_and_fails_after_its_wait() {
-    let (site, station, _) = monitored_at(Site::new(), "--data data --keep demo");
+    let (site, station, _) = monitored_at(Site::new(), "--data data --keep demo=1d");
     let line = "x".repeat(99) + "\n";
     site.publish("", line.repeat(6000)).exits(0);
     let (reader, writer) = pipe().unwrap();
@@ -46,7 +46,7 @@ fn an_export_that_loses_its_station_prints_what_it_has_and_fails_after_its_wait(
 #[test]
 #[ignore = "slow"]
 fn an_export_that_a_signal_cuts_short_says_so_and_proves_nothing() {
-    let (site, _station, _) = monitored_at(Site::new(), "--data data --keep demo");
+    let (site, _station, _) = monitored_at(Site::new(), "--data data --keep demo=1d");
     site.keygen("a.key");
     let lines = ("x".repeat(99) + "\n").repeat(12_000);
     site.publish("--key a.key --outbox box --tally 1m", lines)

@@ -42,15 +42,16 @@ use crate::daily_use::monitoring::between;
 use crate::daily_use::site::{Process, Site, is_available};
 
 /// The site's port stands in for the default one.
-const UP: &str = "up team --group demo/acme --listen tcp://127.0.0.1:PORT";
+const UP: &str = "up team --group demo/acme --listen tcp://127.0.0.1:PORT --keep 7d";
 const UP_ON_PORT_0: &str =
-    "up team --group demo/acme --listen tcp://127.0.0.1:0 --websocket 127.0.0.1:0";
+    "up team --group demo/acme --keep 7d --listen tcp://127.0.0.1:0 --websocket 127.0.0.1:0";
 
 /// Makes a new folder accept unsealed publications outside its group.
 const ONLY_THE_GROUP: &str = "--sealed demo/acme/**";
 
 fn up(site: &Site, flags: &str) -> Process {
-    site.start(&format!("{UP} {flags}")).awaits("invite team")
+    let line = UP.replace("--keep 7d", &site.with_age(flags));
+    site.start(&line).awaits("invite team")
 }
 
 /// Returns a site with a running realm and these members.

@@ -250,7 +250,7 @@ fn append_copies(data: &Path) {
 #[ignore = "slow"]
 fn a_service_takes_the_last_value_back_from_a_later_run_of_its_key() {
     let mut site = Site::new();
-    site.restart("--keep demo");
+    site.restart("--keep demo=1d");
     let (key, at) = (site.commands.key(&site.folder, 1), site.at.clone().unwrap());
     let mut service = Party::new(site.folder.join("service.log"));
     let line = format!("pub demo/a --key {key} {at}");

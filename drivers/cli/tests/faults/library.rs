@@ -79,7 +79,10 @@ impl Commands for Programs {
     }
 
     fn server(&self, folder: &Path, own: (usize, SocketAddr), peers: &Targets) -> Command {
-        let up = format!("up team --group demo/acme --listen tcp://{}", own.1);
+        let up = format!(
+            "up team --group demo/acme --keep 7d --listen tcp://{}",
+            own.1
+        );
         match self.is_private {
             true => kept().command(folder, &up),
             false => kept().server(folder, own, peers),

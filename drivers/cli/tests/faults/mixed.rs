@@ -126,7 +126,7 @@ impl Commands for Private {
     fn server(&self, folder: &Path, (_, at): (usize, SocketAddr), _: &Targets) -> Command {
         kept().command(
             folder,
-            &format!("up team --group demo/acme --listen tcp://{at}"),
+            &format!("up team --group demo/acme --keep 7d --listen tcp://{at}"),
         )
     }
 

@@ -95,7 +95,7 @@ async fn a_pause_of_a_minute_loses_nothing_within_the_ring() {
 #[ignore = "pauses for a minute"]
 async fn a_pause_of_a_minute_loses_nothing_in_a_kept_realm() {
     let data = folder("pausing").display().to_string();
-    let station = Station::start(&["--data", &data, "--keep", "demo"]);
+    let station = Station::start(&["--data", &data, "--keep", "demo=1d"]);
     pause_for(station, Duration::from_secs(1), 1000).await;
 }
 

@@ -129,7 +129,7 @@ fn contents(path: &Path) -> Vec<u8> {
 
 pub(crate) fn a_restored_station_gets_a_revoked_member_no_key(_: &Net) {
     let hosts = Hosts(Site::new());
-    let (up, relay) = hosts.set_up("--sealed 'demo/acme/**'");
+    let (up, relay) = hosts.set_up("--keep 7d --sealed 'demo/acme/**'");
     hosts.invite("alice");
     hosts.invite("eve");
     hosts.member("eve", "pub demo/acme/old -m before").exits(0);
@@ -161,7 +161,7 @@ pub(crate) fn a_restored_station_gets_a_revoked_member_no_key(_: &Net) {
 pub(crate) fn either_host_can_be_off_for_a_day(_: &Net) {
     let Some(site) = Site::shifted() else { return };
     let hosts = Hosts(site);
-    let (up, relay) = hosts.set_up("");
+    let (up, relay) = hosts.set_up("--keep 7d");
     hosts.invite("pump");
     hosts.invite("desk");
     hosts.add_outbox("pump");

@@ -27,7 +27,7 @@ export class Realm {
     const allowed = origins.flatMap((origin) => ["--websocket-origin", origin]);
     // Each member may publish only under its own name, and may ask who is connected.
     const rules = ["--may-publish", "demo/acme/*/**=own", "--presence", "members"];
-    await realm.#up("--group", "demo/acme", ...listen, ...allowed, ...rules);
+    await realm.#up("--group", "demo/acme", "--keep", "7d", ...listen, ...allowed, ...rules);
     return realm;
   }
 

@@ -1,6 +1,7 @@
 // A publisher on Node's own modules, written from vectors/WIRE.md. It does not use the package.
 //
-//     tidings up team --group demo/acme --sealed 'demo/acme/**' --listen tls://0.0.0.0:7400
+//     tidings up team --group demo/acme --keep 7d --sealed 'demo/acme/**' \
+//         --listen tls://0.0.0.0:7400
 //     tidings invite team alice --host example.com
 //     node publish.mjs tls://NODEID@example.com:7400 alice/node.key demo/doors opened closed
 //

@@ -37,13 +37,14 @@ async function serve(t, folder, args, ready, scheme, env) {
  * @type {(t: object, options?: object) => Promise<{address: string, websocket: string}>}
  */
 export function station(t, { scheme = "tcp", flags = [], folder = scratch(t) } = {}) {
-  const args = ["station", "--data", "data", "--keep", "demo", ...flags];
+  const args = ["station", "--data", "data", "--keep", "demo=1d", ...flags];
   return serve(t, folder, args, /listening on/, scheme);
 }
 
 /** A private realm with the group `demo/acme`. */
 export async function realm(t, { flags = [], env } = {}) {
-  const args = ["up", "team", "--group", "demo/acme", ...flags];
+  const age = flags.includes("--keep") ? [] : ["--keep", "7d"];
+  const args = ["up", "team", "--group", "demo/acme", ...age, ...flags];
   const server = await serve(t, scratch(t), args, /group demo\/acme is ready/, "tcp", env);
   server.invite = (...flags) => server.command(["invite", "team", "--json", ...flags]);
   server.revoke = (id) => server.command(["invite", "team", "--revoke", id]);

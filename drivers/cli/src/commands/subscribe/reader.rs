@@ -250,10 +250,10 @@ impl<'a> Reader<'a> {
         let realm = realm::name(self.args.node.realm.as_deref(), &self.args.filter);
         let line = match self.args.complete.demand() {
             Some(_) => format!(
-                "cannot read the tallies: no station keeps realm {realm:?}. start one with --data DIR --keep REALM, or omit --complete"
+                "cannot read the tallies: no station keeps realm {realm:?}. start one with --data DIR --keep REALM=AGE, or omit --complete"
             ),
             None => format!(
-                "cannot read the history: no station keeps realm {realm:?}. start one with --data DIR --keep REALM, or omit --until, --since and --last"
+                "cannot read the history: no station keeps realm {realm:?}. start one with --data DIR --keep REALM=AGE, or omit --until, --since and --last"
             ),
         };
         Err(Failure::new(Exit::Refused, line))

@@ -65,7 +65,7 @@ fn each_of_20_backups_under_full_load_has_every_acknowledged_line() {
 #[ignore = "slow"]
 fn a_restored_realm_keeps_its_members_its_revocations_and_its_sealed_history() {
     let site = Site::new();
-    let up = site.start("up team --group demo/acme --listen tcp://127.0.0.1:PORT");
+    let up = site.start("up team --group demo/acme --keep 7d --listen tcp://127.0.0.1:PORT");
     let up = up.awaits("invite team");
     for line in [
         "invite team alice",

@@ -63,7 +63,7 @@ fn a_heavy_publisher_at_two_stations_of_a_backbone_stops_no_light_one() {
 
 #[test]
 fn a_station_refuses_a_folder_with_the_log_of_a_realm_that_it_does_not_keep() {
-    let (site, station, _) = monitored_at(Site::new(), "--data data --keep demo");
+    let (site, station, _) = monitored_at(Site::new(), "--data data --keep demo=1d");
     site.publish("", "first\n").exits(0);
     station.stops("-TERM", 0);
     for keep in ["", "--keep dmeo"] {
@@ -125,7 +125,7 @@ fn a_full_log_stays_unhealthy_after_a_restart_and_an_outbox_waits_for_room() {
 #[ignore = "slow"]
 fn only_the_publisher_beyond_its_quota_is_refused_and_the_log_names_it() {
     avoid_midnight();
-    let flags = "--data data --keep demo --keep-quota 250kB";
+    let flags = "--data data --keep demo=1d --keep-quota 250kB";
     let (site, station, http) = monitored_at(Site::new(), flags);
     let (heavy, lines) = (site.keygen("heavy.key"), large_lines(8));
     let publisher = send_outbox(&site, &lines);
@@ -146,7 +146,7 @@ fn only_the_publisher_beyond_its_quota_is_refused_and_the_log_names_it() {
 #[ignore = "slow"]
 fn a_quota_outlasts_a_kill_and_the_eviction_of_its_entries() {
     avoid_midnight();
-    let flags = "--data data --keep demo --keep-bytes 1MiB --keep-full evict --keep-quota 2MB";
+    let flags = "--data data --keep demo=1d --keep-bytes 1MiB --keep-full evict --keep-quota 2MB";
     let (site, station, _) = monitored_at(Site::new(), flags);
     let heavy = site.keygen("heavy.key");
     site.publish("--key heavy.key", large_lines(20)).exits(0);

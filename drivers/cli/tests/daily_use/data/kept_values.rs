@@ -92,7 +92,7 @@ fn a_value_outlasts_the_age_and_its_flag_until_it_is_cleared_or_forgotten() {
 #[test]
 #[ignore = "slow"]
 fn at_the_quota_only_new_topics_and_much_growth_are_refused() {
-    let flags = format!("--data data --keep demo --keep-bytes 1MiB {KEEP_LAST}");
+    let flags = format!("--data data --keep demo=1d --keep-bytes 1MiB {KEEP_LAST}");
     let (site, station, _) = monitored_at(Site::new(), &flags);
     let send = |site: &Site, topic: &str, kilobytes: usize, flags: &str| {
         let publisher = site.start(&format!("pub demo/{topic} AT {flags}"));
@@ -123,7 +123,7 @@ fn a_station_keeps_the_values_of_its_peer_beyond_its_own_quota() {
     let (_listener, b) = silent_peer(&site, "b.key");
     let (_a, at_a) = station(
         &site,
-        &format!("--key a.key --data a --keep demo --peer {b}"),
+        &format!("--key a.key --data a --keep demo=1d --peer {b}"),
     );
     let small = format!("--keep demo=1s --keep-bytes 1MiB {KEEP_LAST}");
     let (b, at_b) = station(
@@ -155,7 +155,7 @@ fn a_peer_that_joins_after_a_value_has_left_the_log_reports_a_gap() {
     let (_a, at_a) = station(&site, &format!("{flags} --peer {b}"));
     let (b, at_b) = station(
         &site,
-        &format!("--key b.key --data b --keep demo --peer {at_a}"),
+        &format!("--key b.key --data b --keep demo=1d --peer {at_a}"),
     );
     let _b = b.awaits("connected to 1 of 1 peers");
     read(&site, &format!("--since start --station {at_b}"))

@@ -15,10 +15,10 @@ impl Mesh {
         let site = Site::new();
         site.keygen("a.key");
         let (_listener, silent_b) = silent_peer(&site, "b.key");
-        let flags = format!("--key a.key --data a --keep demo --peer {silent_b}");
+        let flags = format!("--key a.key --data a --keep demo=1d --peer {silent_b}");
         let a = station(&site, &flags);
         let config = format!(
-            "[station]\nkey = 'b.key'\nkeep = ['demo']\npeers = ['{}']",
+            "[station]\nkey = 'b.key'\nkeep = ['demo=1d']\npeers = ['{}']",
             a.1
         );
         site.write("b.toml", config);

@@ -12,7 +12,7 @@ use crate::daily_use::site::Site;
 
 /// Publishes two facts on each topic, in a run of its own. Returns an export of the first's realm.
 fn export(site: &Site, topics: &[&str], filter: &str) -> String {
-    let (_station, at) = station(site, "--data d --keep demo --keep other");
+    let (_station, at) = station(site, "--data d --keep demo=1d --keep other=1d");
     for topic in topics {
         let line = format!("pub {topic} --key app --outbox o --tally 1h --station {at}");
         site.start(&line).feed(numbers(0, 2)).exits(0);

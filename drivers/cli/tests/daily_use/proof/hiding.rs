@@ -184,11 +184,11 @@ fn replay(site: &Site, at: &str) -> Process {
 pub(super) fn mesh(site: &Site, first: &str) -> [(Process, String); 2] {
     let a = station(
         site,
-        &format!("--key a.key --data a --keep demo --peer {first}"),
+        &format!("--key a.key --data a --keep demo=1d --peer {first}"),
     );
     let b = station(
         site,
-        &format!("--key b.key --data b --keep demo --peer {}", a.1),
+        &format!("--key b.key --data b --keep demo=1d --peer {}", a.1),
     );
     [a, b].map(|(station, at)| (station.awaits("connected to 1 of 1"), at))
 }
@@ -223,7 +223,7 @@ async fn each_deletion_from_a_backbone_fails_a_replay() {
     let (Some(nats), site) = (Nats::start(""), Site::new()) else {
         return;
     };
-    let first = nats.station(&["--keep=demo"]);
+    let first = nats.station(&["--keep=demo=1d"]);
     publish_runs(&site, &first.address);
     let other = nats.station(&["--keep=demo"]);
     wait_until(|| {

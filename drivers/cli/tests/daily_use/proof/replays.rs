@@ -118,7 +118,7 @@ fn a_reader_resumes_midway_on_a_backbone() {
         return;
     };
     site.keygen("app");
-    let [a, b] = [(); 2].map(|()| nats.station(&["--keep=demo"]));
+    let [a, b] = [(); 2].map(|()| nats.station(&["--keep=demo=1d"]));
     resume_elsewhere(&site, &a.address, &b.address);
 }
 

@@ -20,7 +20,7 @@ fn readers_cannot_write_and_no_wildcard_reads_a_forbidden_topic() {
     let (site, _station, _) = monitored_at(
         site,
         &format!(
-            "--data data --keep demo --may-publish demo/**=node:{writer} \
+            "--data data --keep demo=1d --may-publish demo/**=node:{writer} \
              --may-subscribe demo/news/**=open --may-subscribe demo/**=node:{writer}"
         ),
     );

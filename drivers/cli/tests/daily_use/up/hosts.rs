@@ -40,7 +40,7 @@ impl Hosts {
         let ports = Vec::from_iter(urls.iter().map(|_| reserve_port()));
         let at = |host: usize| ports[host].local_addr().unwrap();
         let flags = format!("--listen tls://{} --backbone {}", at(0), urls[0]);
-        let first = site.start(&format!("up team --group demo/acme {flags}"));
+        let first = site.start(&format!("up team --group demo/acme --keep 7d {flags}"));
         let mut ups = vec![Some(first.awaits("invite team"))];
         for (host, (name, url)) in FOLDERS.iter().zip(urls).enumerate().skip(1) {
             let invite = format!("invite team {name} --station {} --host 127.0.0.1", at(host));

@@ -23,8 +23,8 @@ fn a_first_start_logs_only_what_a_new_user_needs() {
 
 #[test]
 #[ignore = "slow"]
-fn a_new_folder_keeps_a_week_or_what_its_first_start_says() {
-    for (flags, age) in [("", "7d"), ("--keep demo=10m", "10m")] {
+fn a_new_folder_keeps_what_its_first_start_says() {
+    for (flags, age) in [("--keep 7d", "7d"), ("--keep demo=10m", "10m")] {
         let site = Site::new();
         up(&site, flags).stops("-TERM", 0);
         up(&site, "").logged(&format!("keeping realm \"demo\" for {age}"));

@@ -29,6 +29,7 @@ struct Realm {
 impl Realm {
     fn start(line: Line, flags: &str) -> Self {
         let site = Site::new();
+        let flags = site.with_age(flags);
         let up = format!("up team --group demo/acme --listen tls://127.0.0.1:PORT {flags}");
         let up = site.start(&up).awaits("invite team");
         let relay = Relay::over(line, &[SocketAddr::from(([127, 0, 0, 1], site.port()))]);

@@ -10,7 +10,7 @@ use crate::daily_use::site::{Process, Site};
 const ANOTHER_KEY: &str = "has another key than the one that was named";
 
 fn up_on(site: &Site, port: u16) -> Process {
-    let line = format!("up team --group demo/acme --listen tls://127.0.0.1:{port}");
+    let line = format!("up team --group demo/acme --keep 7d --listen tls://127.0.0.1:{port}");
     site.start(&line).awaits("invite team")
 }
 

@@ -70,7 +70,9 @@ impl Realm {
     pub(crate) fn restart(&mut self, days_ago: u32) -> Result {
         (self.up, self.days_ago) = (None, days_ago);
         let listen = format!("tls://127.0.0.1:{}", self.port);
-        let up = self.start(&format!("up realm --group demo/acme --listen {listen}"))?;
+        let up = self.start(&format!(
+            "up realm --group demo/acme --keep 7d --listen {listen}"
+        ))?;
         self.up.insert(up).wait_for(1, "distributor is ready")?;
         Ok(())
     }

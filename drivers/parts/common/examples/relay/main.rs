@@ -2,7 +2,7 @@
 //! realm, and can be the untrusted relay of `tidings up`.
 //!
 //! `driver.rs` has its loop, `sockets.rs` its poller, and this file its settings. Start
-//! `tidings up team --group demo/acme`, and then run:
+//! `tidings up team --group demo/acme --keep 7d`, and then run:
 //!
 //! ```sh
 //! tidings invite team relay --station 127.0.0.1:7401 --untrusted

@@ -134,7 +134,7 @@ fn up_without_its_data_gives_one_gap() {
         site.start(&format!("up team {flags}"))
             .awaits("invite team")
     };
-    let up = start("--group demo/acme --listen tcp://127.0.0.1:PORT");
+    let up = start("--group demo/acme --keep 7d --listen tcp://127.0.0.1:PORT");
     site.start("invite team alice").exits(0);
     let member = "demo/acme/news --config alice/node.toml";
     site.start(&format!("pub {member} -m hello")).exits(0);

@@ -9,6 +9,7 @@ use crate::daily_use::site::{Process, Site};
 const FILTER: &str = "demo/acme/settings/**";
 
 fn up(site: &Site, flags: &str) -> Process {
+    let flags = site.with_age(flags);
     let line = format!("up team --group demo/acme --listen tcp://127.0.0.1:PORT {flags}");
     site.start(&line).awaits("invite team")
 }

@@ -36,7 +36,7 @@ async fn an_upload_keeps_the_replicas_of_the_stream_that_it_replaces() {
     let (site, nats) = (stopped_station("old\n", &[]), &cluster[0]);
     site.write("one.toml", "[station.backbone]\nreplicas = 1\n");
     let config = format!("--config={}", site.folder.join("one.toml").display());
-    nats.station(&["--keep=demo", &config]);
+    nats.station(&["--keep=demo=1d", &config]);
     upload(&site, nats, "").exits(0);
     assert_eq!(nats.config(&log_stream()).await.num_replicas, 1);
 }

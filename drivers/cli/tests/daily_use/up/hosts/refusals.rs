@@ -105,7 +105,7 @@ async fn an_upload_without_room_gives_the_stream_back() {
     upload(&site, &nats, "")
         .exits(2)
         .logged("a smaller --keep-bytes");
-    site.station = nats.station(&["--keep=demo"]);
+    site.station = nats.station(&["--keep=demo=1d"]);
     site.publish("", long(13) + "new\n").exits(0);
     let before = stream(&nats).await;
     for (flags, advice) in [
@@ -126,7 +126,7 @@ async fn an_upload_deletes_nothing_while_a_replica_is_down() {
         return;
     };
     let mut site = stopped_station("old\n", &[]);
-    site.station = cluster[0].station(&["--keep=demo"]);
+    site.station = cluster[0].station(&["--keep=demo=1d"]);
     site.publish("", "new\n").exits(0);
     let before = stream(&cluster[0]).await;
     upload(&site, &cluster[0], "--keep-bytes 1000TiB")
@@ -176,7 +176,7 @@ fn a_realm_that_only_the_second_backup_has_is_refused() {
     let Some(nats) = Nats::start("") else { return };
     let mut site = stopped_station("old\n", &[]);
     let data = format!("--data={}", site.folder.join("now").display());
-    site.station = Station::start(&[data.as_str(), "--keep=demo", "--keep=other"]);
+    site.station = Station::start(&[data.as_str(), "--keep=demo=1d", "--keep=other=1d"]);
     site.start("pub other/a AT -m new").exits(0);
     site.station = Station::start(&[]);
     site.write("now/station.toml", "[station]\nkeep = ['demo', 'other']\n");

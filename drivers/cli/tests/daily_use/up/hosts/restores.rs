@@ -118,7 +118,7 @@ fn a_running_host_reports_a_lost_stream_and_the_restore_keeps_what_came_since() 
 async fn a_station_on_a_download_gives_a_gap_unless_the_stream_was_sealed() {
     let Some(nats) = Nats::start("") else { return };
     let mut site = Site::new();
-    site.station = nats.station(&["--keep=demo"]);
+    site.station = nats.station(&["--keep=demo=1d"]);
     site.publish("", numbers(0, 5)).exits(0);
     site.shell("mkdir host").exits(0);
     let backbone = format!("--backbone {} --backbone-realm demo", nats.url());

@@ -14,7 +14,7 @@ use crate::daily_use::site::Site;
 fn site_with_save(nats: &mut Nats) -> Site {
     let mut site = stopped_station("old\n", &[]);
     site.shell("cp -r data other").exits(0);
-    site.station = nats.station(&["--keep=demo"]);
+    site.station = nats.station(&["--keep=demo=1d"]);
     site.publish("", "saved\n").exits(0);
     site.station = Station::start(&[]);
     upload(&site, nats, "").exits(0);

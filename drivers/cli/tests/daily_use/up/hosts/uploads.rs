@@ -123,7 +123,7 @@ fn an_upload_that_keeps_later_publications_loses_none_if_it_is_killed() {
     let (mut span, mut saves_left) = (None, 0);
     for round in 0..=10 {
         let name = format!("--backbone-name=round-{round}");
-        site.station = nats.station(&["--keep=demo", &name]);
+        site.station = nats.station(&["--keep=demo=1d", &name]);
         site.publish("", &all[old.len()..]).exits(0);
         site.station = Station::start(&[]);
         if let Some(span) = span {
