@@ -61,12 +61,7 @@ impl Config {
         }
     }
 
-    /// Loads `file`, or returns every error in it.
-    pub(crate) fn load(file: &Path) -> Result<Self, Vec<Fault>> {
-        Self::parse(file, &tomlfile::read_config(file)?)
-    }
-
-    /// Like `load`, for a file that must suffice without flags.
+    /// Loads a file that must suffice without flags, or returns every error in it.
     pub(crate) fn check(file: &Path) -> Result<Self, Vec<Fault>> {
         let text = tomlfile::read_config(file)?;
         if let Some(invited) = Self::invited(file, &text) {
