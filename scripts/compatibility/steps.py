@@ -34,7 +34,7 @@ def expect_in_changelog(words: str) -> None:
 
 def add_age(old: str, new: str) -> Step:
     """A new log, a new stream and a new folder of `up` need an age."""
-    return Step("--keep demo=7d", old, new)
+    return Step("--keep REALM=7d", old, new)
 
 
 def demand_proof(old: str, new: str) -> Step:
