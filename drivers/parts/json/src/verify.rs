@@ -318,7 +318,8 @@ impl Verifier {
             let end = self.ends.first_missing(&self.sequences);
             let end = end.map_err(VerifyError::TemporaryFile)?;
             let start = self.sequences.first_lost_start(required.demand);
-            if let Some(missing) = end.or(start.filter(|_| !self.has_last_values)) {
+            let start = start.filter(|_| !self.has_last_values);
+            if let Some(missing) = end.or(start) {
                 return Err(missing.into_error(&self.terms).into());
             }
             report.ranges = self.sequences.ranges();

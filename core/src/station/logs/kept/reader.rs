@@ -380,10 +380,9 @@ impl Reader {
                 if self.last_values.is_some() && has_outlived_ttl(entry, &publication, log) =>
             {
                 // It only tells a view why the topic has no value, so it never causes a gap.
-                if to.support.expired_values
-                    && publication.object.len() <= out.max_object
-                    && self.wants(to, entry, &publication)
-                {
+                let is_usable =
+                    to.support.expired_values && publication.object.len() <= out.max_object;
+                if is_usable && self.wants(to, entry, &publication) {
                     self.milestones.unconfirmed += publication.object.len();
                     out.event(to, publication.via, 0, publication.object);
                 }

@@ -1,6 +1,6 @@
 //! Durations and dates that could mean two things.
 
-use std::time::{Duration, SystemTime};
+use tidings_common::Clock;
 
 use super::{keeps, refuses, station};
 use crate::common::Station;
@@ -60,12 +60,12 @@ fn an_offset_may_follow_a_space() {
     let data = format!("--data={}", site.folder.join("data").display());
     site.station = Station::start(&[&data, "--keep=demo=1d"]);
     site.publish("", "fact\n").exits(0);
-    let clock = |time: SystemTime| {
-        let text = humantime::format_rfc3339_seconds(time).to_string();
-        text.replace('T', " ").replace('Z', "")
+    let clock = |second: u64| {
+        let time = jiff::Timestamp::from_second(second as i64).unwrap();
+        time.to_string().replace('T', " ").replace('Z', "")
     };
-    let soon = clock(SystemTime::now() + Duration::from_secs(HOUR / 2));
-    let earlier = clock(SystemTime::now() - Duration::from_secs(HOUR / 2));
+    let now = Clock::start().now().wall.as_millis() / 1000;
+    let (soon, earlier) = (clock(now + HOUR / 2), clock(now - HOUR / 2));
     let sub = |since: &str| {
         site.shell(&format!(
             "$T sub demo/a --from open $AT --until-now --since '{since}'"

@@ -199,7 +199,7 @@ impl Sequences {
             }
             _ => {
                 self.spans += 1;
-                spans.entry(seq).or_insert(Span {
+                spans.entry(seq).or_insert_with(|| Span {
                     line,
                     published_at,
                     has_ttl: publication.ttl_ms.is_some(),
