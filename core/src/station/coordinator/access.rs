@@ -26,7 +26,7 @@ impl Station {
     ///
     /// # Errors
     /// Those of [`AccessRules::check`], or the station could not have
-    /// [started](crate::StationConfig::listen_on) with these rules. The old rules then stay in force.
+    /// [started](crate::StationConfig::listen_on) with these rules. The old ones then stay.
     pub fn set_rules(&mut self, now: Now, rules: AccessRules) -> Result<usize, ConfigError> {
         let now = self.advance_clock(now);
         let rules = self.config.hosting().apply(rules)?;

@@ -2,8 +2,8 @@
 //! time that its operator has not chosen.
 //!
 //! A station that has lost a log must still restart unattended. If there is a sign of the earlier
-//! log, the new one therefore gets the default age, with a warning. This file also removes the empty
-//! logs that an age in the place of a realm's name has created.
+//! log, the new one therefore gets the default age, with a warning. This file also removes the
+//! empty logs that an age in the place of a realm's name has created.
 
 use std::fs;
 use std::path::{Path, PathBuf};

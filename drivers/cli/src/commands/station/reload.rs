@@ -75,7 +75,7 @@ impl Reloader {
         Ok(())
     }
 
-    /// Checks that the station could have started with these peers. Returns those other than itself.
+    /// Checks that the station could have started with these peers. Returns all but itself.
     fn check<'a>(
         &self,
         station: &StationServer,
