@@ -82,15 +82,22 @@ impl Publishing {
             true => EpochClock::Own,
             false => self.clock.after_handshake(cx.now, clocks, may_wait),
         };
-        self.set_clock(cx, clock);
+        if let EpochClock::Stations(now) = clock
+            && self.clock.is_undecided()
+        {
+            self.renumber(cx, now.wall);
+        }
+        self.set_clock(clock);
     }
 
-    pub(super) fn set_clock(&mut self, cx: &mut SendContext<'_>, clock: EpochClock) {
+    /// Makes the present epochs final.
+    pub(in crate::client) fn keep_own_clock(&mut self) {
+        self.set_clock(EpochClock::Own);
+    }
+
+    fn set_clock(&mut self, clock: EpochClock) {
         let before = core::mem::replace(&mut self.clock, clock);
         if before.is_undecided() && !clock.is_undecided() {
-            if let EpochClock::Stations(now) = clock {
-                self.renumber(cx, now.wall);
-            }
             for (_, unsettled) in self.unsettled.iter_mut() {
                 unsettled.outgoing.provisional = None;
             }
