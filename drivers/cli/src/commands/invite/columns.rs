@@ -94,7 +94,7 @@ pub(super) fn select(
                 let is_blank = fields.iter().all(|field| field.trim().is_empty());
                 String::from(if is_blank { "" } else { "#" })
             }
-            name if !id.is_empty() && !name.starts_with('#') && parse::node(id).is_err() => {
+            name if has_bad_id(name, id) => {
                 let step = match has_ids {
                     true => "correct it",
                     false => "if that column holds no keys' ids, rename it, such as to Number",
@@ -107,6 +107,12 @@ pub(super) fn select(
         Ok((line, *number))
     };
     rows.iter().map(line).collect()
+}
+
+/// Whether a member's row has an id that is none. The caller explains a repeated header itself.
+fn has_bad_id(name: &str, id: &str) -> bool {
+    let is_member = !name.starts_with('#') && !is_plain_header(&[name, id]);
+    is_member && !id.is_empty() && parse::node(id).is_err()
 }
 
 /// A field without the spaces and the typed quotes around it.
