@@ -250,7 +250,7 @@ fn a_password_for_loopback_goes_to_no_announced_server() {
 }
 
 #[test]
-fn without_tls_an_announced_server_is_dialled_only_if_plaintext_is_allowed() {
+fn without_tls_an_announced_server_beyond_loopback_is_dialled_only_if_plaintext_is_allowed() {
     for is_allowed in [false, true] {
         let Some(mut nats) = Nats::start("") else {
             return;
@@ -347,14 +347,11 @@ fn servers_without_a_certificate_for_their_address_must_be_listed() {
 
 #[test]
 #[ignore = "slow"]
-fn a_station_without_tls_fails_over_to_an_announced_server_or_names_the_flag() {
+fn a_station_without_tls_fails_over_to_an_announced_server() {
     let Some(mut servers) = Nats::cluster() else {
         return;
     };
-    let wary = Watched::start(&servers[0].url(), &[]);
-    wary.logs(NO_FAILOVER);
-    wary.logs("--backbone-plaintext");
-    let station = Watched::start(&servers[0].url(), &["-v", "--backbone-plaintext"]);
+    let station = Watched::start(&servers[0].url(), &["-v"]);
     servers[0].kill();
     assert_eq!(publish(&station, &["--wait=100s"], "hello").0, 0);
 }

@@ -222,7 +222,7 @@ impl Backbone {
     ///
     /// Anybody on the path can then read topics, members' names and unsealed payloads, so allow
     /// this only on a private network. Some [`Credentials`] still need TLS. With neither TLS nor
-    /// this setting, the station ignores the servers that a cluster announces.
+    /// this setting, the station ignores the announced servers on other hosts.
     pub fn allow_plaintext(mut self, allow: bool) -> Self {
         self.connection.allows_plaintext = allow;
         self

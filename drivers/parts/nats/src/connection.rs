@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use async_nats::{
-    AuthError, Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, ServerAddr, rustls,
+    AuthError, Client, ConnectError, ConnectErrorKind, ConnectOptions, Event, ReconnectToServer,
+    Server, ServerAddr, rustls,
 };
 
 use crate::BackboneError;
@@ -86,6 +87,8 @@ impl Connection {
         };
         if ignores_announced {
             options = options.ignore_discovered_servers();
+        } else if self.needs_loopback() {
+            options = options.reconnect_to_server_callback(|pool, _| ready(on_this_host(pool)));
         }
         options = match self.requires_tls() {
             true if self.tls_first => options.tls_first(),
@@ -147,17 +150,18 @@ impl Connection {
         }
     }
 
-    /// Whether the client keeps to its listed servers on loopback. Those that they announce may be
-    /// on other hosts, and async-nats can only accept all of them or none.
+    /// Whether the client keeps to its listed servers on loopback. async-nats would send the same
+    /// login to every server that they announce.
     pub(crate) fn ignores_announced(&self) -> bool {
-        self.needs_loopback() && self.servers.iter().all(is_loopback)
+        self.reveals_login() && self.servers.iter().all(is_loopback)
     }
 
-    fn needs_loopback(&self) -> bool {
+    /// Whether the traffic is in the clear, and must therefore stay on this host.
+    pub(crate) fn needs_loopback(&self) -> bool {
         self.reveals_login() || !self.requires_tls() && !self.allows_plaintext
     }
 
-    pub(crate) fn reveals_login(&self) -> bool {
+    fn reveals_login(&self) -> bool {
         !self.requires_tls() && self.login.as_ref().is_some_and(Login::is_replayable)
     }
 
@@ -182,6 +186,22 @@ pub(crate) fn is_loopback(server: &ServerAddr) -> bool {
         Ok(address) => address.to_canonical().is_loopback(),
         Err(_) => server.host().eq_ignore_ascii_case("localhost"),
     }
+}
+
+/// Whether a server of the client's pool is listed, or is announced with a loopback IP address.
+pub(crate) fn is_listed_or_local(server: &Server) -> bool {
+    let is_literal = server.addr.host().parse::<IpAddr>().is_ok();
+    !server.is_discovered || is_literal && is_loopback(&server.addr)
+}
+
+/// Chooses the next server if the pool has any on other hosts. With `None`, async-nats tries all.
+fn on_this_host(pool: Vec<Server>) -> Option<ReconnectToServer> {
+    if pool.iter().all(is_listed_or_local) {
+        return None;
+    }
+    let usable = pool.into_iter().filter(is_listed_or_local);
+    let addr = usable.min_by_key(|server| server.failed_attempts)?.addr;
+    Some(ReconnectToServer { addr, delay: None })
 }
 
 /// Parses a server's address. The error does not repeat it, because it may hold a password.

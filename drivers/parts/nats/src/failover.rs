@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use async_nats::{Client, ServerAddr, ServerInfo};
 
-use crate::connection::Connection;
+use crate::connection::{Connection, is_listed_or_local};
 use crate::link::Link;
 
 /// The most announced addresses that are tried. A server announces one for each interface.
@@ -53,13 +53,16 @@ async fn find_other(
     current: &ServerInfo,
 ) -> Result<(), String> {
     if connection.ignores_announced() {
-        return Err(String::from(match connection.reveals_login() {
-            true => "they would get the login without TLS, so list them as tls://",
-            false => "beyond loopback they need tls://, or --backbone-plaintext",
-        }));
+        return Err("they would get the login without TLS, so list them as tls://".into());
     }
     let pool = client.server_pool().await.map_err(|it| it.to_string())?;
     let mut announced = Vec::from_iter(pool.into_iter().filter(|server| server.is_discovered));
+    if connection.needs_loopback() && !announced.iter().all(is_listed_or_local) {
+        announced.retain(is_listed_or_local);
+        if announced.is_empty() {
+            return Err("beyond loopback they need tls://, or --backbone-plaintext".into());
+        }
+    }
     announced.truncate(MAX_PROBES);
     let mut cause = String::from(match announced.is_empty() {
         true => "nats-server before 2.12 announces them only outside TLS",
