@@ -171,7 +171,10 @@ def test_later_hooks_run_to_their_end_also_if_they_flush(submit_ten):
 @pytest.mark.parametrize("end", ["sys.stderr.close()", "sys.stderr = None"])
 def test_the_exit_code_needs_no_standard_error(submit_ten, end):
     hook = """
-        import atexit
+        import atexit, logging
+
+        # An early refusal would be logged while the program still has its standard error.
+        logging.disable()
 
         @atexit.register
         def writes_if_it_can():
@@ -179,6 +182,7 @@ def test_the_exit_code_needs_no_standard_error(submit_ten, end):
                 print("unseen", file=sys.stderr, flush=True)
             print("hook ended")
     """
+    end = f"logging.disable(logging.NOTSET); {end}"
     assert submit_ten("demo/refused", end, begin=hook).finish(LOST) == "hook ended\n"
 
 
