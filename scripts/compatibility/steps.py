@@ -43,6 +43,7 @@ def demand_proof(old: str, new: str) -> Step:
 
 
 STATION_AGE = add_age('--keep demo"', '--keep demo=7d"')
+FOLDER_AGE = add_age('"--group",', '"--keep=demo=7d", "--group",')
 AUDIT = "drivers/python/tests/test_audit.py"
 PROOF = 'complete=timedelta(hours=1), require=Path("app.id").read_text().strip()'
 
@@ -53,14 +54,11 @@ BROKEN_EXAMPLES = [
     ("drivers/python/tests/test_outbox.py", STATION_AGE),
     ("drivers/python/tests/test_services.py", STATION_AGE),
     ("drivers/js/test/support/stations.js", add_age('"--keep", "demo",', '"--keep", "demo=7d",')),
-    ("drivers/js/test/support/stations.js", add_age('"team",', '"team", "--keep", "demo=7d",')),
+    ("drivers/js/test/support/stations.js", FOLDER_AGE),
     ("docs/sensors.md", add_age("up plant --group", "up plant --keep demo=7d --group")),
-    (
-        "drivers/js/examples/dashboard/realm.js",
-        add_age('"--group",', '"--keep=demo=7d", "--group",'),
-    ),
+    ("drivers/js/examples/dashboard/realm.js", FOLDER_AGE),
     ("docs/audit.md", demand_proof("--complete=1h\n", '--complete=1h --require "$(cat app.id)"\n')),
-    (AUDIT, demand_proof("complete=True", PROOF)),
+    (AUDIT, demand_proof("complete=True, **options", f"{PROOF}, **options")),
     (AUDIT, demand_proof("seconds=1), **", "seconds=1), require=proof.publisher, **")),
     # Even without `complete`, a file now fails if it lacks a fact that its own tally lists.
     (
