@@ -18,7 +18,9 @@
 mod checks;
 mod draw;
 mod hosts;
+mod layouts;
 mod model;
+mod promises;
 mod shell;
 mod world;
 
@@ -29,7 +31,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use self::draw::Step::{self, *};
-use self::draw::{Aftermath, Layout, Mishap, Story};
+use self::draw::{Aftermath, Mishap, Story};
+use self::layouts::{Alone, Backbone, Layout, Mesh, RELAY};
 use self::shell::Shell;
 use self::world::World;
 use crate::common::raw_publisher::wall;
@@ -40,9 +43,13 @@ type Outcome<T = ()> = Result<T, String>;
 
 /// Returns the failure, and the commands that have led to it.
 fn play(story: &Story) -> Result<(), (String, String)> {
-    let Some(shell) = Shell::new(story.layout) else {
+    let Some(mut shell) = Shell::new(story.layout.has_nats()) else {
         return Ok(());
     };
+    // NATS ignores a shifted clock.
+    if !story.layout.has_nats() && !shell.use_shifted_clock() {
+        return Ok(());
+    }
     let outcome = catch_unwind(AssertUnwindSafe(|| World::play(&shell, story)));
     let outcome = outcome.unwrap_or_else(|_| Err("step: a helper has panicked".into()));
     outcome.map_err(|why| (why, shell.transcript()))
@@ -72,7 +79,7 @@ fn tell(mut story: Story) -> Outcome {
 }
 
 #[track_caller]
-fn holds(layout: Layout, steps: &[Step]) {
+fn holds(layout: &'static dyn Layout, steps: &[Step]) {
     let story = Story {
         layout,
         begins_on_release: false,
@@ -102,20 +109,14 @@ const fn lose_nats(aftermath: Aftermath) -> Step {
 #[ignore = "the stage `stories` plays it"]
 fn a_view_reports_the_restore_of_its_one_host() {
     let restore = Restore { host: 0, age: 0 };
-    holds(
-        Layout::OneHost,
-        &[Report(0), Check, BackUp(0), set(1, 0), restore],
-    );
+    holds(&Alone, &[Report(0), Check, BackUp(0), set(1, 0), restore]);
 }
 
 #[test]
 #[ignore = "the stage `stories` plays it"]
 fn a_restored_home_lists_all_who_get_keys_behind_its_relay() {
     let restore = Restore { host: 0, age: 0 };
-    holds(
-        Layout::Relay,
-        &[Report(0), Grow, BackUp(0), Invite, restore],
-    );
+    holds(&RELAY, &[Report(0), Grow, BackUp(0), Invite, restore]);
 }
 
 #[test]
@@ -124,17 +125,14 @@ fn a_mesh_agrees_on_a_setting_that_changed_while_one_station_was_away() {
     let away = |host| Stop { host, days: 0 };
     // The station of the earlier write returns last.
     let steps = [Grow, away(2), set(0, 1), set(1, 0), away(1), Start(2)];
-    holds(Layout::Mesh, &steps);
+    holds(&Mesh, &steps);
 }
 
 #[test]
 #[ignore = "the stage `stories` plays it"]
 fn a_backup_from_before_jetstream_leaves_a_gap() {
     let lose = lose_nats(Aftermath::Restarted);
-    holds(
-        Layout::JetStream,
-        &[Report(0), BackUp(0), Grow, Report(1), lose],
-    );
+    holds(&Backbone, &[Report(0), BackUp(0), Grow, Report(1), lose]);
 }
 
 #[test]
@@ -150,14 +148,14 @@ fn a_backup_without_nats_keeps_its_revocations() {
         BackUpWithoutNats,
         lose,
     ];
-    holds(Layout::JetStream, &steps);
+    holds(&Backbone, &steps);
 }
 
 #[test]
 #[ignore = "the stage `stories` plays it"]
 fn a_sensor_that_goes_on_reporting_does_not_prevent_a_restore() {
     let lose = lose_nats(Aftermath::Running);
-    holds(Layout::JetStream, &[Grow, Report(0), BackUp(0), lose]);
+    holds(&Backbone, &[Grow, Report(0), BackUp(0), lose]);
 }
 
 #[test]

@@ -18,7 +18,7 @@ use serde_json::Value;
 use tidings_common::formats::times::utc;
 
 use super::Outcome;
-use super::draw::{Layout, SENSORS, TOPICS};
+use super::draw::{SENSORS, TOPICS};
 use super::model::{Output, Reader};
 use super::shell::{Shell, eventually};
 use super::world::World;
@@ -208,7 +208,7 @@ fn check_view(world: &World<'_>) -> Outcome {
 fn check_keys(world: &World<'_>) -> Outcome {
     let shell = world.shell;
     let mut folders = vec!["team"];
-    folders.extend((world.hosts.layout == Layout::JetStream).then_some("b"));
+    folders.extend(world.hosts.layout.has_nats().then_some("b"));
     for guest in &world.model.guests {
         let name = &guest.name;
         let is_member = !guest.was_revoked && !guest.invited_at.is_empty();

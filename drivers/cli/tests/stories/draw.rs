@@ -4,30 +4,11 @@
 
 use tidings::{Rng, Seed};
 
+use super::layouts::{Alone, Backbone, Layout, Mesh, RELAY};
+
 pub(super) const SENSORS: usize = 2;
 pub(super) const WRITERS: usize = 2;
 pub(super) const TOPICS: usize = 2;
-
-/// What the one host of a story's beginning may grow into.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Layout {
-    OneHost,
-    Relay,
-    Mesh,
-    JetStream,
-}
-
-impl Layout {
-    /// The folders of the hosts. The first runs `up`.
-    pub(super) fn hosts(self) -> &'static [&'static str] {
-        match self {
-            Self::OneHost => &["team"],
-            Self::Relay => &["team", "relay"],
-            Self::Mesh => &["team", "b", "c"],
-            Self::JetStream => &["team", "b"],
-        }
-    }
-}
 
 /// What becomes of the hosts when NATS loses its streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,7 +93,8 @@ pub(super) enum Step {
 
 #[derive(Clone, Debug)]
 pub(super) struct Story {
-    pub(super) layout: Layout,
+    /// What the one host of the story's beginning may grow into.
+    pub(super) layout: &'static dyn Layout,
     /// Whether the hosts run a release until they are upgraded, or until the first accident.
     pub(super) begins_on_release: bool,
     pub(super) steps: Vec<Step>,
@@ -120,13 +102,7 @@ pub(super) struct Story {
 
 pub(super) fn story(seed: u64) -> Story {
     // JetStream has the most kinds of accident.
-    let layouts = [
-        Layout::OneHost,
-        Layout::JetStream,
-        Layout::Relay,
-        Layout::JetStream,
-        Layout::Mesh,
-    ];
+    let layouts: [&'static dyn Layout; 5] = [&Alone, &Backbone, &RELAY, &Backbone, &Mesh];
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_be_bytes());
     let (layout, rng) = (
@@ -146,9 +122,9 @@ pub(super) fn story(seed: u64) -> Story {
         plot.insert(0, Step::Burst);
     }
     if rng.below(5) > 0 {
-        plot.push(match layout {
-            Layout::JetStream => lose_nats(rng),
-            _ => Step::Restore { host, age: 0 },
+        plot.push(match layout.has_nats() {
+            true => lose_nats(rng),
+            false => Step::Restore { host, age: 0 },
         });
     }
     let mut next = 0;
@@ -164,9 +140,9 @@ pub(super) fn story(seed: u64) -> Story {
     }
 }
 
-fn step(layout: Layout, rng: &mut Rng) -> Step {
+fn step(layout: &dyn Layout, rng: &mut Rng) -> Step {
     let (host, age) = (index(rng, layout.hosts().len()), index(rng, 2));
-    let (has_nats, sensor) = (layout == Layout::JetStream, index(rng, SENSORS));
+    let (has_nats, sensor) = (layout.has_nats(), index(rng, SENSORS));
     match rng.below(if has_nats { 34 } else { 27 }) {
         0 | 1 => Step::Report(sensor),
         2 | 3 => Step::ReportAt {

@@ -1,4 +1,4 @@
-//! The hosts of a story: how each layout is set up, and how a host starts and stops.
+//! The hosts of a story: how a host starts and stops, in any layout.
 
 use std::net::SocketAddr;
 
@@ -6,7 +6,7 @@ use tidings_faults::pipeline::reserve_port;
 use tokio::net::TcpSocket;
 
 use super::Outcome;
-use super::draw::Layout;
+use super::layouts::{Alone, Layout};
 use super::shell::Shell;
 use crate::daily_use::site::Process;
 
@@ -14,8 +14,10 @@ use crate::daily_use::site::Process;
 pub(super) const FIRST_DAYS: u64 = 365;
 
 pub(super) struct Hosts<'a> {
-    shell: &'a Shell,
-    pub(super) layout: Layout,
+    pub(super) shell: &'a Shell,
+    pub(super) layout: &'static dyn Layout,
+    /// The realm's settings, as flags that `up` and `station` both take.
+    pub(super) flags: String,
     running: [Option<Process>; 3],
     nats: Option<Process>,
     /// One for each host, and the last for NATS.
@@ -24,19 +26,21 @@ pub(super) struct Hosts<'a> {
 
 impl<'a> Hosts<'a> {
     /// Starts the one host with which every story begins.
-    pub(super) fn new(shell: &'a Shell) -> Outcome<Self> {
+    pub(super) fn new(shell: &'a Shell, flags: &str) -> Outcome<Self> {
         let mut hosts = Self {
             shell,
-            layout: Layout::OneHost,
+            layout: &Alone,
+            flags: flags.to_owned(),
             running: Default::default(),
             nats: None,
             ports: std::array::from_fn(|_| reserve_port()),
         };
-        let flags = format!(
-            "--group demo/acme --keep demo={FIRST_DAYS}d --listen tls://{}",
-            hosts.socket(0)
-        );
-        let first = shell.start("team", &format!("tidings up team {flags}"), "is ready")?;
+        let mut line = Alone.command(0, flags);
+        line += &format!(" --group demo/acme --listen tls://{}", hosts.socket(0));
+        if !flags.contains("--keep ") {
+            line += &format!(" --keep demo={FIRST_DAYS}d");
+        }
+        let first = shell.start("team", &line, "is ready")?;
         hosts.running[0] = Some(first);
         shell.id("team", "team/station.key")?;
         Ok(hosts)
@@ -52,7 +56,7 @@ impl<'a> Hosts<'a> {
 
     /// The hosts whose stations the members use.
     pub(super) fn serving(&self) -> std::ops::Range<usize> {
-        usize::from(self.layout == Layout::Relay)..self.all().end
+        self.layout.serving()
     }
 
     pub(super) fn is_running(&self, host: usize) -> bool {
@@ -69,7 +73,7 @@ impl<'a> Hosts<'a> {
     }
 
     /// The addresses of these hosts as a list of TOML, for a string in double quotes.
-    fn list(&self, hosts: std::ops::Range<usize>) -> String {
+    pub(super) fn list(&self, hosts: std::ops::Range<usize>) -> String {
         let quoted = hosts.map(|host| format!("'{}'", self.address(host, self.socket(host))));
         format!("[{}]", Vec::from_iter(quoted).join(", "))
     }
@@ -82,12 +86,10 @@ impl<'a> Hosts<'a> {
         let Some(name) = self.name(host).filter(|_| !self.is_running(host)) else {
             return Ok(());
         };
-        let (line, ready) = match host == 0 || self.layout == Layout::JetStream {
-            true => (format!("tidings up {name}"), "is ready"),
-            false => (
-                format!("tidings station --config {name}/station.toml"),
-                "listening on",
-            ),
+        let line = self.layout.command(host, &self.flags);
+        let ready = match line.starts_with("tidings up") {
+            true => "is ready",
+            false => "listening on",
         };
         self.running[host] = Some(self.shell.start(name, &line, ready)?);
         Ok(())
@@ -110,6 +112,7 @@ impl<'a> Hosts<'a> {
     }
 
     pub(super) fn start_all(&mut self) -> Outcome {
+        self.start_needed()?;
         self.all().try_for_each(|host| self.start(host))
     }
 
@@ -124,6 +127,17 @@ impl<'a> Hosts<'a> {
         if let Some((name, process)) = self.name(host).zip(self.running[host].take()) {
             self.shell.stop(name, process);
         }
+    }
+
+    /// Ends a host as a crash does.
+    pub(super) fn kill(&mut self, host: usize) {
+        (self.shell).note(format!("kill -KILL ${}", self.layout.hosts()[host]));
+        self.running[host] = None;
+    }
+
+    /// The process of a running host, for its output and for signals.
+    pub(super) fn process(&self, host: usize) -> &Process {
+        self.running[host].as_ref().expect("the host runs")
     }
 
     pub(super) fn stop_all(&mut self) {
@@ -144,18 +158,61 @@ impl<'a> Hosts<'a> {
         }
     }
 
+    /// Replaces the NATS server with one that has no streams.
+    pub(super) fn empty_nats(&mut self) -> Outcome {
+        self.stop_nats();
+        self.shell.must("rm -r nats")?;
+        self.start_nats()
+    }
+
+    /// Stops a host, and removes its logs and records.
+    pub(super) fn remove_data(&mut self, host: usize) -> Outcome {
+        self.stop(host);
+        let name = self.layout.hosts()[host];
+        self.shell.must(&format!("rm -r {name}/data")).map(drop)
+    }
+
+    /// Stops a host, and puts a copy of this folder in the place of its own.
+    pub(super) fn replace_folder(&mut self, host: usize, folder: &str) -> Outcome {
+        self.stop(host);
+        let name = self.layout.hosts()[host];
+        let line = format!("rm -r {name} && cp -a {folder} {name}");
+        self.shell.must(&line).map(drop)
+    }
+
+    /// Backs up a host into a new folder. On a backbone, that includes the streams.
+    pub(super) fn back_up(&self, host: usize, folder: &str) -> Outcome {
+        let line = format!("tidings data backup {} {folder}", self.layout.hosts()[host]);
+        self.shell.must(&line).map(drop)
+    }
+
     /// Turns the one host into a layout, and gives these members its stations.
-    pub(super) fn grow(&mut self, layout: Layout, members: &[String]) -> Outcome {
+    pub(super) fn grow(&mut self, layout: &'static dyn Layout, members: &[String]) -> Outcome {
+        if layout.hosts() == self.layout.hosts() {
+            return Ok(());
+        }
         self.stop(0);
         self.layout = layout;
-        match layout {
-            Layout::OneHost => {}
-            Layout::Relay => self.add_relay()?,
-            Layout::Mesh => self.add_peers()?,
-            Layout::JetStream => self.move_to_jetstream()?,
-        }
+        layout.grow(self)?;
         self.start_all()?;
         members.iter().try_for_each(|name| self.introduce(name))
+    }
+
+    /// Invites the members that the one host of the beginning has.
+    pub(super) fn invite_all(&self, members: &[String]) -> Outcome {
+        let names = members.join(" ");
+        let line = format!("printf '%s\\n' {names} >names && tidings invite team --names names");
+        self.shell.must(&line).map(drop)
+    }
+
+    /// Invites a member into the running layout, with these further flags.
+    pub(super) fn invite(&self, name: &str, flags: &str) -> Outcome {
+        let host = match self.serving().contains(&0) {
+            true => "--host 127.0.0.1",
+            false => "",
+        };
+        (self.shell).must(&format!("tidings invite team {name} {host} {flags}"))?;
+        self.introduce(name)
     }
 
     /// Writes the stations into a member's `node.toml`.
@@ -163,46 +220,6 @@ impl<'a> Hosts<'a> {
         let stations = self.list(self.serving());
         let line = format!("sed -i \"s|^stations = .*|stations = {stations}|\" {member}/node.toml");
         self.shell.must(&line).map(drop)
-    }
-
-    fn add_relay(&self) -> Outcome {
-        let (shell, at) = (self.shell, self.socket(1));
-        shell.must(&format!(
-            "tidings invite team relay --station {at} --untrusted"
-        ))?;
-        shell.must("mkdir relay/data && mv team/data/*.sqlite* relay/data/")?;
-        shell.id("relay", "relay/station.key").map(drop)
-    }
-
-    fn add_peers(&self) -> Outcome {
-        let shell = self.shell;
-        for name in ["b", "c"] {
-            shell.must(&format!(
-                "mkdir {name} && tidings keygen {name}/station.key >{name}.id"
-            ))?;
-        }
-        let peers = self.list(self.all());
-        shell.must(&format!(
-            "printf '%s\\n' \"mesh_name = 'demo'\" \"peers = {peers}\" >>team/station.toml"
-        ))?;
-        for (name, host) in [("b", 1), ("c", 2)] {
-            let listen = format!("s|^listen = .*|listen = 'tls://{}'|", self.socket(host));
-            shell.must(&format!(
-                "sed \"{listen}\" team/station.toml >{name}/station.toml"
-            ))?;
-        }
-        Ok(())
-    }
-
-    fn move_to_jetstream(&mut self) -> Outcome {
-        let (shell, at) = (self.shell, self.socket(1));
-        self.start_nats()?;
-        shell.must(&format!("tidings data upload team {}", self.backbone()))?;
-        self.start(0)?;
-        shell.must(&format!(
-            "tidings invite team b --station {at} --host 127.0.0.1"
-        ))?;
-        shell.id("b", "b/station.key").map(drop)
     }
 
     /// The end of each running host's log.

@@ -7,25 +7,26 @@ use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
 use super::Outcome;
-use super::draw::Layout;
 use crate::backbone::nats::program;
 use crate::common::raw_publisher::wall;
-use crate::common::{TIMEOUT, example};
+use crate::common::{TIMEOUT, example, shifted_clock};
 use crate::daily_use::site::{Process, Site};
 
 const DAY_MS: u64 = 86_400_000;
 
 /// Repeats an attempt until it succeeds. After the tests' timeout, it returns the last failure.
 pub(super) fn eventually<T>(mut attempt: impl FnMut() -> Outcome<T>) -> Outcome<T> {
-    let deadline = Instant::now() + TIMEOUT;
+    let (deadline, mut pause) = (Instant::now() + TIMEOUT, Duration::from_millis(20));
     loop {
         match attempt() {
-            Err(_) if Instant::now() < deadline => thread::sleep(Duration::from_millis(300)),
+            Err(_) if Instant::now() < deadline => thread::sleep(pause),
             outcome => return outcome,
         }
+        pause = (pause * 3 / 2).min(Duration::from_millis(500));
     }
 }
 
+#[derive(Debug)]
 pub(super) struct Finished {
     pub(super) code: i32,
     pub(super) out: String,
@@ -33,7 +34,7 @@ pub(super) struct Finished {
 }
 
 pub(super) struct Shell {
-    site: Site,
+    pub(super) site: Site,
     lines: RefCell<Vec<String>>,
     /// Whether the word `tidings` stands for the release.
     uses_release: Cell<bool>,
@@ -42,11 +43,11 @@ pub(super) struct Shell {
 
 impl Shell {
     /// Returns `None` if a tool is missing.
-    pub(super) fn new(layout: Layout) -> Option<Self> {
-        let mut site = match layout {
-            Layout::JetStream => program("nats-server").map(|_| Site::new())?,
-            _ => Site::shifted()?,
-        };
+    pub(super) fn new(needs_nats: bool) -> Option<Self> {
+        if needs_nats {
+            program("nats-server")?;
+        }
+        let mut site = Site::new();
         let named = |name| env::var_os(name).map(PathBuf::from);
         let command = named("TIDINGS_STORY_COMMAND");
         let view = named("TIDINGS_STORY_VIEW");
@@ -65,17 +66,25 @@ impl Shell {
         }
         let path = format!("{}:{}:/usr/sbin", bin.display(), env::var("PATH").unwrap());
         site.environment.push(("PATH", path));
-        let mut lines = vec!["# `settings` is the example of tidings-tokio.".to_owned()];
-        if layout != Layout::JetStream {
-            lines.push("# Preload libfaketime, with FAKETIME_TIMESTAMP_FILE=$PWD/clock.".into());
-            lines.push("echo +0 >clock".into());
-        }
+        let lines = vec!["# `settings` is the example of tidings-tokio.".to_owned()];
         Some(Self {
             site,
             lines: lines.into(),
             uses_release: false.into(),
             days: 0.into(),
         })
+    }
+
+    /// Gives later processes a clock that can be shifted. Returns `false` without libfaketime.
+    pub(super) fn use_shifted_clock(&mut self) -> bool {
+        let Some((environment, _)) = shifted_clock::environment(&self.site.folder) else {
+            return false;
+        };
+        self.site.environment.extend(environment);
+        (self.site.environment).push(("FAKETIME_NO_CACHE", "1".into()));
+        self.note("# Preload libfaketime, with FAKETIME_TIMESTAMP_FILE=$PWD/clock.");
+        self.note("echo +0 >clock");
+        true
     }
 
     pub(super) fn transcript(&self) -> String {
@@ -103,9 +112,13 @@ impl Shell {
 
     pub(super) fn pass_days(&self, days: u64) {
         self.days.set(self.days.get() + days);
-        let offset = format!("+{}d", self.days.get());
+        self.shift(&format!("+{}d", self.days.get()));
+    }
+
+    /// Sets how far the processes' clock is ahead, such as `+2h`.
+    pub(super) fn shift(&self, offset: &str) {
         self.note(format!("echo {offset} >clock"));
-        self.site.shift(&offset);
+        self.site.shift(offset);
     }
 
     fn resolve(&self, line: &str) -> String {

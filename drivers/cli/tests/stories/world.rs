@@ -10,8 +10,9 @@ use tidings_faults::relay::{Line, Relay};
 use self::restores::Backup;
 use super::Outcome;
 use super::checks::{self, View};
-use super::draw::{Layout, SENSORS, Step, Story, TOPICS, WRITERS};
+use super::draw::{SENSORS, Step, Story, TOPICS, WRITERS};
 use super::hosts::{FIRST_DAYS, Hosts};
+use super::layouts::Layout;
 use super::model::{Guest, Model, NATS};
 use super::shell::{Shell, eventually};
 
@@ -43,7 +44,7 @@ impl<'a> World<'a> {
     pub(super) fn play(shell: &'a Shell, story: &Story) -> Outcome {
         shell.use_release(story.begins_on_release);
         let mut world = Self::new(shell)?;
-        if story.layout == Layout::JetStream {
+        if story.layout.has_nats() {
             world.hosts.run_trial()?;
         }
         let mut steps = story.steps.iter().chain([&Step::Check]);
@@ -55,15 +56,12 @@ impl<'a> World<'a> {
     }
 
     fn new(shell: &'a Shell) -> Outcome<Self> {
-        let hosts = Hosts::new(shell)?;
+        let hosts = Hosts::new(shell, "")?;
         let numbered = |name, count| (0..count).map(move |number| format!("{name}{number}"));
         let mut members =
             Vec::from_iter(numbered("sensor", SENSORS).chain(numbered("writer", WRITERS)));
         members.extend(["desk", "reader", "auditor"].map(String::from));
-        let names = members.join(" ");
-        shell.must(&format!(
-            "printf '%s\\n' {names} >names && tidings invite team --names names"
-        ))?;
+        hosts.invite_all(&members)?;
         for sensor in &members[..SENSORS] {
             let settings = r#"'outbox = "outbox"' 'tally = "15m"'"#;
             shell.must(&format!("printf '%s\\n' {settings} >>{sensor}/node.toml"))?;
@@ -87,7 +85,7 @@ impl<'a> World<'a> {
         Ok(world)
     }
 
-    fn take(&mut self, layout: Layout, step: Step) -> Outcome {
+    fn take(&mut self, layout: &'static dyn Layout, step: Step) -> Outcome {
         // The release has faults that these steps would find again.
         if matches!(
             step,
@@ -98,7 +96,7 @@ impl<'a> World<'a> {
         ) {
             self.upgrade()?;
         }
-        let has_nats = self.hosts.layout == Layout::JetStream;
+        let has_nats = self.hosts.layout.has_nats();
         match step {
             Step::Report(sensor) => self.report(sensor, None),
             Step::ReportAt { sensor, station } => {
@@ -126,7 +124,7 @@ impl<'a> World<'a> {
             Step::Invite => self.invite(),
             Step::Revoke(guest) if guest < self.model.guests.len() => self.revoke(guest),
             Step::Rekey => self.rekey(),
-            Step::Grow if self.hosts.layout != layout => self.grow(layout),
+            Step::Grow if self.hosts.layout.hosts() != layout.hosts() => self.grow(layout),
             Step::BackUp(host) => self.back_up(host.min(self.hosts.all().end - 1), true),
             Step::BackUpWithoutNats if has_nats => {
                 self.hosts.stop_nats();
@@ -230,7 +228,7 @@ impl<'a> World<'a> {
         // A host that has just returned may not have the realm's records yet.
         eventually(|| self.shell.must(&line))?;
         self.view.await_write(topic, value.as_deref())?;
-        if self.hosts.layout == Layout::Mesh {
+        if self.has_several_logs() {
             std::thread::sleep(WRITE_PAUSE);
         }
         Ok(())
@@ -268,18 +266,13 @@ impl<'a> World<'a> {
     fn invite(&mut self) -> Outcome {
         self.hosts.start_needed()?;
         let name = format!("guest{}", self.model.guests.len());
-        let host = match self.hosts.layout {
-            Layout::Relay => "",
-            _ => "--host 127.0.0.1",
-        };
-        (self.shell).must(&format!("tidings invite team {name} {host}"))?;
-        self.hosts.introduce(&name)?;
+        self.hosts.invite(&name, "")?;
         self.model.guests.push(Guest {
             id: self.shell.id(&name, &format!("{name}/node.key"))?,
             name: name.clone(),
-            invited_at: match self.hosts.layout {
-                Layout::JetStream => [0, NATS].into(),
-                _ => [0].into(),
+            invited_at: match self.hosts.layout.has_nats() {
+                true => [0, NATS].into(),
+                false => [0].into(),
             },
             was_revoked: false,
             revoked_at: [].into(),
@@ -294,12 +287,8 @@ impl<'a> World<'a> {
         let line = format!("tidings invite team --revoke $(cat {}.id)", guest.name);
         eventually(|| self.shell.must(&line))?;
         guest.was_revoked = true;
-        guest.revoked_at.insert(0);
-        guest.revoked_at.extend(match self.hosts.layout {
-            Layout::Relay => Some(1),
-            Layout::JetStream => Some(NATS),
-            Layout::OneHost | Layout::Mesh => None,
-        });
+        guest.revoked_at.extend([0, self.hosts.serving().start]);
+        (guest.revoked_at).extend(self.hosts.layout.has_nats().then_some(NATS));
         Ok(())
     }
 
@@ -308,7 +297,7 @@ impl<'a> World<'a> {
         self.hosts.start_all()?;
         // The command fails until the hosts have reconnected to each other.
         eventually(|| (self.shell).must("tidings distributor rekey team/distributor.key"))?;
-        if self.hosts.layout == Layout::JetStream {
+        if self.hosts.layout.has_nats() {
             self.hosts.stop(1);
             self.shell.must("cp team/distributor.key.secret b/")?;
             self.hosts.start(1)?;
@@ -317,7 +306,11 @@ impl<'a> World<'a> {
         self.back_up(0, true)
     }
 
-    fn grow(&mut self, layout: Layout) -> Outcome {
+    fn has_several_logs(&self) -> bool {
+        !self.hosts.layout.has_nats() && self.hosts.layout.keeping().len() > 1
+    }
+
+    fn grow(&mut self, layout: &'static dyn Layout) -> Outcome {
         self.hosts.grow(layout, &self.members)?;
         self.view.restart(self.shell)
     }

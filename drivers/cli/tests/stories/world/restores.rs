@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::World;
-use crate::stories::draw::{Aftermath, Layout, Mishap};
+use crate::stories::draw::{Aftermath, Mishap};
+use crate::stories::layouts::Layout;
 use crate::stories::model::{Contents, NATS};
 use crate::stories::shell::eventually;
 use crate::stories::{Outcome, checks};
@@ -12,7 +13,7 @@ use crate::stories::{Outcome, checks};
 pub(super) struct Backup {
     folder: String,
     host: usize,
-    layout: Layout,
+    layout: &'static dyn Layout,
     contents: Contents,
     is_complete: bool,
     /// The age in the first host's settings at that time, in days.
@@ -25,7 +26,7 @@ impl World<'_> {
         let name = layout.hosts()[host];
         let line = format!("tidings data backup {name} {folder}");
         self.shell.expect(&line, &[i32::from(!is_complete)])?;
-        let holders = match layout == Layout::JetStream && is_complete {
+        let holders = match layout.has_nats() && is_complete {
             true => vec![host, NATS],
             false => vec![host],
         };
@@ -47,7 +48,7 @@ impl World<'_> {
 
     /// The backups on which a host can start, newest first.
     fn backups_of(&self, host: usize) -> Vec<Backup> {
-        let fits = |it: &&Backup| it.host == host && it.layout == self.hosts.layout;
+        let fits = |it: &&Backup| it.host == host && it.layout.hosts() == self.hosts.layout.hosts();
         self.backups.iter().rev().filter(fits).cloned().collect()
     }
 
@@ -57,24 +58,20 @@ impl World<'_> {
             return Ok(());
         };
         self.replace_folder(backup)?;
-        match (self.hosts.layout, host) {
-            (Layout::OneHost, _) | (Layout::Relay, 1) => {
-                self.model.restore_log(&backup.contents);
-            }
-            (Layout::Mesh, _) => self.model.restore_own_part(host, &backup.contents),
-            (Layout::Relay | Layout::JetStream, _) => {}
+        if self.has_several_logs() {
+            self.model.restore_own_part(host, &backup.contents);
+        } else if !backup.layout.has_nats() && backup.layout.keeping().contains(&host) {
+            self.model.restore_log(&backup.contents);
         }
         self.hosts.start(host)
     }
 
     fn replace_folder(&mut self, backup: &Backup) -> Outcome {
-        let (name, folder) = (backup.layout.hosts()[backup.host], &backup.folder);
-        self.hosts.stop(backup.host);
-        (self.shell).must(&format!("rm -r {name} && cp -a {folder} {name}"))?;
+        self.hosts.replace_folder(backup.host, &backup.folder)?;
         // On JetStream, the backup's records count only if they are uploaded.
-        let contents = match backup.layout {
-            Layout::JetStream if backup.host > 0 => &Contents::default(),
-            _ => &backup.contents,
+        let contents = match backup.layout.has_nats() && backup.host > 0 {
+            true => &Contents::default(),
+            false => &backup.contents,
         };
         self.model.restore_records(backup.host, contents);
         if backup.host == 0 {
@@ -97,9 +94,7 @@ impl World<'_> {
             Aftermath::Running => self.hosts.start_all()?,
             _ => self.hosts.stop_all(),
         }
-        self.hosts.stop_nats();
-        self.shell.must("rm -r nats")?;
-        self.hosts.start_nats()?;
+        self.hosts.empty_nats()?;
         self.model.restore_log(&backup.contents);
         self.model.restore_records(NATS, &backup.contents);
         if matches!(aftermath, Aftermath::Running | Aftermath::StartedEarly) {

@@ -1,0 +1,1 @@
+//! Promises that each client keeps.

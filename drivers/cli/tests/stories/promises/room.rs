@@ -1,0 +1,1 @@
+//! Promises about the room in a log.

@@ -1,0 +1,1 @@
+//! Promises about workers, services and waits.
