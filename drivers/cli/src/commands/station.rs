@@ -32,7 +32,7 @@ use crate::settings::station::{DEFAULT_LISTEN, StationPart};
 use crate::startup::backbone::Health;
 use crate::startup::new_logs;
 use crate::startup::node::{CLOSE_AFTER_SIGNAL, counter};
-use crate::startup::station::{NO_MESH_KEY, key_file, start};
+use crate::startup::station::{NO_MESH_KEY, has_kept, key_file, start};
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::format::count;
@@ -112,8 +112,10 @@ impl RunningStation {
         let callback = reports.clone();
         let builder = builder.on_report(move |report| callback.log(report));
         settings.admission = args.access.start(&settings.admission);
-        let Some((station, records)) = start(&settings, builder, backbone.clone(), opened).await?
-        else {
+        // A drill may share the original's key file, whose list of logs it must not change.
+        let own_key = key_file.as_deref().filter(|_| !args.alone);
+        let started = start(&settings, builder, backbone.clone(), opened, own_key);
+        let Some((station, records)) = started.await? else {
             return Ok(None);
         };
         let station = Arc::new(station);
@@ -202,7 +204,9 @@ fn check_logs(args: &StationArgs, settings: &StationPart) -> Result<(), Failure>
         new_logs::remove_unused(settings)?;
     }
     let is_drill = |data: &Path| args.alone && data.join(RECORDS_FILE).exists();
-    new_logs::check_folder(settings, |data, _| is_relay || is_drill(data))
+    new_logs::check_folder(settings, |data, name| {
+        is_relay || is_drill(data) || has_kept(settings, data, name)
+    })
 }
 
 /// Drains the station. Its waits for subscribers and for the disk can add up to more than the

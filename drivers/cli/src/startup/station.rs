@@ -6,6 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
+use tidings::RealmId;
 use tidings_common::files::SecretFile;
 use tidings_store::RecordStoreHealth;
 use tidings_tokio::{RecordStore, StationServer, StationServerBuilder};
@@ -49,22 +50,30 @@ pub(crate) fn key_file(settings: &StationPart) -> Result<Option<PathBuf>, Failur
     Ok(Some(settings.key.clone().unwrap_or(file)))
 }
 
+/// Whether the station's key has served a log of this realm before.
+pub(crate) fn has_kept(settings: &StationPart, data: &Path, realm: &str) -> bool {
+    let key = settings.key.clone().unwrap_or_else(|| data.join(KEY_FILE));
+    tidings_store::internal::logs::has_kept(&key, RealmId::of_name(realm))
+}
+
 /// Applies the settings and starts the station. Returns `None` if a signal ends the wait for the
 /// backbone. A station with a data folder comes with the health of its record store.
 ///
-/// `opened` is that store if the caller has opened it already, which verifies every record.
+/// `opened` is that store if the caller has opened it already, which verifies every record. With a
+/// `key_file`, the station notices a log that it has lost.
 pub(crate) async fn start(
     settings: &StationPart,
     builder: StationServerBuilder,
     health: Health,
     opened: Option<RecordStore>,
+    key_file: Option<&Path>,
 ) -> Result<Option<(StationServer, Option<RecordStoreHealth>)>, Failure> {
     warn_of_left_secret(settings);
     let mut records = None;
     let builder = settings.apply(builder).configure(logging::station_frames);
     let started = match settings.backbone.is_requested() {
         true => Shutdown::cancels(backbone::start(settings, builder, health)).await,
-        false => Some(start_locally(settings, builder, opened, &mut records).await),
+        false => Some(start_locally(settings, builder, opened, key_file, &mut records).await),
     };
     let station = started.transpose()?;
     if station.is_some() {
@@ -104,6 +113,7 @@ async fn start_locally(
     settings: &StationPart,
     mut builder: StationServerBuilder,
     opened: Option<RecordStore>,
+    key_file: Option<&Path>,
     health: &mut Option<RecordStoreHealth>,
 ) -> Result<StationServer, Failure> {
     let started = match &settings.admission.data {
@@ -111,7 +121,10 @@ async fn start_locally(
             let records = opened
                 .map_or_else(|| RecordStore::open(folder), Ok)
                 .map_err(|error| folder_failure(folder, error))?;
-            for (store, retention) in logs::open(folder, &settings.keep)? {
+            for (mut store, retention) in logs::open(folder, &settings.keep)? {
+                if let Some(key_file) = key_file {
+                    store.detect_loss(key_file);
+                }
                 builder = builder.keep(store, retention);
             }
             *health = Some(records.health());

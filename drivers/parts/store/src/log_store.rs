@@ -13,7 +13,8 @@
 //!
 //! The file is `REALM.sqlite`, where `REALM` is the realm's id in hex. It has pages of 4096 bytes,
 //! a write-ahead log and incremental vacuum. Its `application_id` is `tdgs` in ASCII, and its
-//! `user_version` is the format version. `REALM.spare` reserves disk space and holds no data.
+//! `user_version` is the format version. `REALM.spare` reserves disk space and holds no data,
+//! and `REALM.running` [reveals a copy](running) of an open log.
 //!
 //! Every table has the columns `key INTEGER PRIMARY KEY` and `value BLOB`. A value is a CRC-32
 //! (IEEE) and a body. The CRC covers the table's tag (1 byte), the key and the body. Integers are
@@ -113,12 +114,14 @@ mod journal;
 mod kept;
 mod last_values;
 mod locate;
+mod lost;
 mod marks;
 mod meta;
 mod packing;
 mod panics;
 mod read;
 mod retention;
+pub(super) mod running;
 mod serve;
 mod spans;
 mod tables;
@@ -138,6 +141,8 @@ use self::commit::{OnDisk, Plan};
 pub use self::error::LogStoreError;
 use self::kept::{Changes, Kept};
 use self::last_values::LastValues;
+pub use self::lost::has_kept;
+use self::running::RunningFile;
 use super::sqlite::failure;
 use super::sqlite::locks::ExclusiveLock;
 use super::sqlite::rows::{Rows, Throttle};
@@ -156,6 +161,8 @@ const CHECK_DISK: &str = "check the disk and its free space";
 /// until at least 16 MiB are free.
 ///
 /// Dropping the store completes its index of last values, which takes a moment with many topics.
+/// Drop it before you copy its folder, or the readers of that copy get a gap. They also get one for
+/// a log that was lost, if you call [`detect_loss`](Self::detect_loss).
 #[derive(Debug)]
 pub struct LogStore {
     rows: Rows,
@@ -169,6 +176,10 @@ pub struct LogStore {
 struct Log {
     disk: OnDisk,
     state: Bytes,
+    /// The state with the mark of a copy, until a commit has stored that mark or its gap. It waits
+    /// in memory, so that readers also get the gap on a full disk.
+    marked_state: Option<Bytes>,
+    running: RunningFile,
     /// `None` until a request needs them, and again after a commit has failed.
     last_values: Option<LastValues>,
     kept: Kept,
@@ -203,7 +214,8 @@ impl LogStore {
             // If this fails, the first commit tries again and reports the cause.
             spare.restore().ok();
         }
-        Ok(Self {
+        let running = RunningFile::open(opened.rows.path());
+        let mut store = Self {
             rows: opened.rows,
             log: Log {
                 disk: OnDisk {
@@ -213,6 +225,8 @@ impl LogStore {
                     may_have_strays: true,
                 },
                 state: opened.state,
+                marked_state: None,
+                running,
                 last_values: None,
                 kept: opened.kept,
                 max_buckets: buckets::MAX_CACHED,
@@ -223,7 +237,21 @@ impl LogStore {
                 failed_snapshots: Throttle::default(),
             },
             _lock: opened.lock,
-        })
+        };
+        if store.log.running.is_copied() {
+            store.mark_as_copy("was copied or replaced before its station had stopped");
+        }
+        Ok(store)
+    }
+
+    /// Makes a station that starts on this log give its readers a gap, and logs the `cause`.
+    fn mark_as_copy(&mut self, cause: &str) {
+        self.log.marked_state = self.contents().mark_copy().and_then(|mark| mark.state);
+        tracing::warn!(
+            target: "tidings",
+            "{} {cause}, so it may lack publications. a station on it gives readers a gap",
+            self.rows.path().display(),
+        );
     }
 
     /// Returns the realm.
@@ -236,7 +264,7 @@ impl LogStore {
         Contents {
             id: self.log.disk.meta.id,
             extent: self.log.extent(),
-            state: self.log.state.clone(),
+            state: (self.log.marked_state.as_ref().unwrap_or(&self.log.state)).clone(),
         }
     }
 
@@ -360,7 +388,12 @@ impl Log {
             }
         }
         let error = match self.apply(rows, commit) {
-            Ok(changes) => return Some(changes),
+            Ok(changes) => {
+                if commit.state.is_some() && self.marked_state.take().is_some() {
+                    self.running.renew();
+                }
+                return Some(changes);
+            }
             Err(error) => error,
         };
         self.disk.may_have_strays = true;

@@ -2,7 +2,8 @@
 //!
 //! A backup lacks the changes to the realm since its date. A copy may also have left `data/` out.
 //! The station would then start with an empty log, and tell its readers that they have missed
-//! nothing. So the new log gets the mark of a backup, which gives them a gap.
+//! nothing. So the new log gets the mark of a backup, which gives them a gap. The store does that
+//! for every station, but only from a list beside the key, which folders of 0.2.0 and earlier lack.
 
 use std::fs;
 use std::path::Path;

@@ -46,9 +46,11 @@ fn main() -> Result<()> {
             .sealed(realm, &format!("{name}/**")),
     };
 
-    let key = load_key(folder.join("station.key"))?;
+    let key_file = folder.join("station.key");
+    let key = load_key(&key_file)?;
     let records = RecordStore::open(&folder.join("data"))?;
-    let log = LogStore::open(&folder.join("data"), realm)?;
+    let mut log = LogStore::open(&folder.join("data"), realm)?;
+    log.detect_loss(&key_file);
     let (mut stores, retention) = (Stores::default(), log.contents().default_retention());
     let settings = Settings::new(key).configure(|config| {
         let config = stores.keep(config.rules(rules), log, retention);

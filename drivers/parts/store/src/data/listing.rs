@@ -110,7 +110,7 @@ impl Listing {
             (Some(realm), "sqlite" | "sqlite-wal") => {
                 self.logs.push((path.with_extension("sqlite"), realm));
             }
-            (Some(_), "spare" | "new") => {}
+            (Some(_), "spare" | "new" | log_store::running::EXTENSION) => {}
             _ if name == record_store::FILE_NAME => self.records.push(path),
             _ if name.ends_with(".lock") && bytes == 0 => {}
             _ => self.files.push(path),

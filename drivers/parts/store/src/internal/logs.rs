@@ -2,7 +2,7 @@
 //! the public interface: their files, and the state of their *kept values*. Those are the newest
 //! messages of selected topics, which outlast a log's age and size limits.
 
-pub use crate::log_store::{log_file, realms_in};
+pub use crate::log_store::{has_kept, log_file, realms_in};
 use crate::{LogStore, LogStoreError};
 
 /// The number of kept values that the log itself has removed.

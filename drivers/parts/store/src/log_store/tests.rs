@@ -62,6 +62,8 @@ fn crash_image(folder: &Path) -> TempDir {
         let file = file.unwrap();
         fs::copy(file.path(), image.path().join(file.file_name())).unwrap();
     }
+    // With this file, the store would know the image for a copy.
+    fs::remove_file(file_in(image.path()).with_extension(running::EXTENSION)).ok();
     image
 }
 
