@@ -10,11 +10,11 @@ use tidings_nats::BackboneError;
 pub(crate) use tidings_nats::Health;
 use tidings_nats::internal::{Past, start_after};
 use tidings_tokio::{StationServer, StationServerBuilder};
+use tokio::sync::mpsc;
 
 use super::failure::start_failure;
 use crate::settings::station::StationPart;
 use crate::terminal::exit::Failure;
-use crate::terminal::stderr::log;
 
 pub(super) async fn start(
     station: &StationPart,
@@ -44,15 +44,13 @@ pub(super) async fn start(
     let backbone = limits::apply(backbone, keep, host);
     let absent = new_streams::find(&backbone, keep).await;
     let backbone = new_streams::check(backbone, &absent.map_err(explain)?, keep, &past)?;
+    let (sender, progress) = mpsc::channel(past.realms.len().max(1));
+    past.progress = Some(sender);
     let started = start_after(backbone.report_to(health), &mut past, builder);
     let server = started.await.map_err(explain)?;
     if let Some(host) = host {
         limits::warn_of_narrower(keep, host, &server.status().kept);
-        if let Err(failure) = past::remember(host, keep, past) {
-            log(format_args!(
-                "warning: a later start may not notice a lost stream: {failure}"
-            ));
-        }
+        past::remember(host, keep, past, progress);
     }
     Ok(server)
 }

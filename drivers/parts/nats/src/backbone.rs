@@ -336,6 +336,10 @@ impl Backbone {
             let loss = (past.realms.contains_key(&realm)).then(|| LossWatch::new(info.clone()));
             watcher.report(info).await;
             tasks.spawn(watcher.run(loss));
+            let known = past.realms.get(&realm).and_then(|it| it.bookmark.clone());
+            if let Some((known, progress)) = known.zip(past.progress.clone()) {
+                tasks.spawn(bookmark::follow(realm, stream.clone(), known, progress));
+            }
             logs.insert(realm, stream);
         }
         let (current, mut changes) = watch::channel([false; 4]);

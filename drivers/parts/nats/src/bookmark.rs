@@ -6,11 +6,14 @@
 //! sequence number and the time of one message. If the stream ends before that number, or has
 //! assigned it at a later time, history is missing. `reconcile` then appends a *marker*, which
 //! readers receive as a gap. It does the same if the folder has a local log that was never
-//! uploaded.
+//! uploaded. While the station runs, `progress` moves the bookmark to the stream's end.
 //!
 //! An upload that restores a backup appends that marker itself, and shows this by the name `LOG
 //! restored`. If it has also kept the publications of the stream that it replaced, the name of that
 //! copy (its *save*) follows.
+
+mod progress;
+mod rollback;
 
 use std::collections::BTreeMap;
 
@@ -21,7 +24,9 @@ use tidings::internal::backbone::Piece;
 use tidings::record::Record;
 use tidings::store::Extent;
 use tidings::{RealmId, WallMs};
+use tokio::sync::mpsc;
 
+pub(crate) use self::progress::follow;
 use crate::fault::Attempt;
 use crate::layout::Description;
 use crate::state;
@@ -46,6 +51,8 @@ pub struct Past {
     pub realms: BTreeMap<RealmId, RealmPast>,
     /// The current records that the folder has issued.
     pub records: Vec<Record>,
+    /// Gets each newer bookmark while the station runs, for the folder to store.
+    pub progress: Option<mpsc::Sender<(RealmId, Bookmark)>>,
 }
 
 /// What a station's folder has stored about the history of one realm.
@@ -57,6 +64,8 @@ pub struct RealmPast {
     pub local: Option<LocalLog>,
     /// Whether this start has appended a marker.
     pub is_marked: bool,
+    /// Whether that marker is for the end of a stream that NATS still has.
+    pub is_rolled_back: bool,
 }
 
 /// A log in a data folder.
@@ -127,10 +136,12 @@ impl Bookmark {
 
     /// Whether `info` describes the bookmarked stream, and that still reaches the bookmark.
     pub(crate) fn is_in(&self, info: &Info) -> bool {
-        let extent = state::extent(&info.state);
-        Self::at_end_of(info).upload == self.upload
-            && extent.last >= self.sequence
-            && !self.precedes(&extent)
+        self.names_stream_of(info) && info.state.last_sequence >= self.sequence
+    }
+
+    /// Whether `info` describes the bookmarked stream, whose end may be lost.
+    fn names_stream_of(&self, info: &Info) -> bool {
+        Self::at_end_of(info).upload == self.upload && !self.precedes(&state::extent(&info.state))
     }
 
     /// Whether a stream began after the bookmark was made.
@@ -146,6 +157,7 @@ pub(crate) async fn reconcile(stream: &Stream, past: &RealmPast) -> Attempt<Real
     let mut info = stream.info_with(known).await?;
     let is_same = past.bookmark.as_ref().is_some_and(|old| old.is_in(&info));
     let mut writer = stream.writer(&info);
+    let mut is_rolled_back = false;
     // A bookmark needs a message, so append an empty entry. NATS gives it a number and a time.
     if info.state.messages == 0 {
         append(stream, writer.heartbeat(WallMs::new(0))).await?;
@@ -153,12 +165,14 @@ pub(crate) async fn reconcile(stream: &Stream, past: &RealmPast) -> Attempt<Real
     }
     let (mut bookmark, extent) = (Bookmark::at_end_of(&info), state::extent(&info.state));
     let loss = match (&past.bookmark, &past.local) {
-        (Some(old), _) if is_same => {
-            bookmark.lacks = old.lacks;
-            None
-        }
-        (Some(old), _) if old.upload == bookmark.upload && !old.precedes(&extent) => {
-            Some((Lack::EarlierStream, extent.last_at))
+        (Some(old), _) if is_same || old.names_stream_of(&info) => {
+            let until = rollback::find(stream, old, &info, is_same).await?;
+            (bookmark.lacks, is_rolled_back) = (old.lacks, until.is_some());
+            // A new leader may have reported an earlier end than the stream has.
+            if !is_rolled_back && bookmark.sequence < old.sequence {
+                bookmark = old.clone();
+            }
+            until.map(|until| (Lack::EarlierStream, until))
         }
         // A restore has appended its own marker. A plain upload of an older backup has not, and is
         // handled by the next arm.
@@ -181,6 +195,7 @@ pub(crate) async fn reconcile(stream: &Stream, past: &RealmPast) -> Attempt<Real
         bookmark: Some(bookmark),
         local: past.local.clone(),
         is_marked: loss.is_some(),
+        is_rolled_back,
     })
 }
 

@@ -5,17 +5,20 @@
 //! whether history is missing. So `tidings up` keeps a *bookmark* that identifies each realm's
 //! stream. Before a start, `recall` gathers the bookmarks and any local log from before the move.
 //! Afterwards, `remember` saves the new bookmarks, and warns if NATS has lost a stream or the local
-//! log was never uploaded.
+//! log was never uploaded. It goes on saving them as the streams grow, so that the next start also
+//! notices if NATS has lost only its last messages, as in a power cut.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use tidings::store::Contents;
 use tidings::{RealmId, WallMs};
 use tidings_nats::internal::{Bookmark, Lack, LocalLog, Past, RealmPast};
 use tidings_store::internal::logs::{log_file, values_beyond_log};
 use tidings_store::{LogStore, StateFile};
+use tokio::sync::mpsc::Receiver;
+use tokio::task::spawn_blocking;
 
 use crate::commands::data::lacks;
 use crate::files::textfile;
@@ -26,6 +29,8 @@ use crate::terminal::format::{self, program};
 use crate::terminal::stderr::log;
 
 const MAX_FILE_BYTES: u64 = 1 << 20;
+
+type Progress = Receiver<(RealmId, Bookmark)>;
 
 /// The file `streams.json`: an object with the bookmark of each realm, under the realm's id.
 #[derive(Debug, Default)]
@@ -87,6 +92,7 @@ pub(super) fn recall(host: &Host, keep: &KeepSettings) -> Result<Past, Failure> 
     Ok(Past {
         realms: realms.collect(),
         records: host.records.to_vec(),
+        progress: None,
     })
 }
 
@@ -116,8 +122,42 @@ fn local_log(data: &Path, realm: RealmId) -> Option<LocalLog> {
     })
 }
 
+/// Saves the bookmarks of a start, and then each one from `progress` until the station closes.
+pub(super) fn remember(host: &Host, keep: &KeepSettings, past: Past, progress: Progress) {
+    let has_warned = save_start(host, keep, past).inspect_err(warn).is_err();
+    tokio::spawn(save_progress(host.folder.clone(), progress, has_warned));
+}
+
+/// Warns once for each series of failures.
+async fn save_progress(folder: PathBuf, mut progress: Progress, mut has_warned: bool) {
+    let mut news = Vec::new();
+    while progress.recv_many(&mut news, usize::MAX).await > 0 {
+        let (folder, news) = (folder.clone(), std::mem::take(&mut news));
+        let save = move || {
+            let mut bookmarks = Bookmarks::load(&folder)?;
+            for (realm, bookmark) in news {
+                bookmarks.insert(realm, bookmark);
+            }
+            bookmarks.save(&folder)
+        };
+        let Ok(saved) = spawn_blocking(save).await else {
+            return;
+        };
+        if !has_warned && let Err(failure) = &saved {
+            warn(failure);
+        }
+        has_warned = saved.is_err();
+    }
+}
+
+fn warn(failure: &Failure) {
+    log(format_args!(
+        "warning: a later start may not notice a lost stream: {failure}"
+    ));
+}
+
 /// Saves the bookmarks of a start, and says what its streams lack.
-pub(super) fn remember(host: &Host, keep: &KeepSettings, mut past: Past) -> Result<(), Failure> {
+fn save_start(host: &Host, keep: &KeepSettings, mut past: Past) -> Result<(), Failure> {
     let (program, folder) = (program(), host.folder.display());
     let mut bookmarks = Bookmarks::load(&host.folder)?;
     for name in keep.realms().into_keys() {
@@ -125,12 +165,16 @@ pub(super) fn remember(host: &Host, keep: &KeepSettings, mut past: Past) -> Resu
         let Some(RealmPast {
             bookmark: Some(bookmark),
             is_marked,
+            is_rolled_back,
             ..
         }) = past.realms.remove(&realm)
         else {
             continue;
         };
         match bookmark.lacks {
+            _ if is_rolled_back => log(format_args!(
+                "warning: NATS has lost the last entries of realm {name:?}, so readers get a gap. to survive a power cut, set sync_interval: always in NATS"
+            )),
             Some(Lack::LocalLog) if log_file(&host.data, realm).exists() => log(format_args!(
                 "warning: the history of realm {name:?} in {} is not served on a backbone, so readers get a gap. to serve it, stop up, and run {program} data upload {folder}",
                 host.data.display()
