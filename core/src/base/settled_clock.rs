@@ -67,6 +67,11 @@ impl SettledClock {
         self.settled.wall
     }
 
+    /// The wall clock at the last reading, trusted or not.
+    pub(crate) fn wall(&self) -> WallMs {
+        self.wall
+    }
+
     /// The earlier of the trusted time and the wall clock. It has passed whichever of them is
     /// right, so use it to decide what to delete.
     pub(crate) fn passed(&self) -> WallMs {

@@ -42,9 +42,9 @@ pub struct Retention {
     /// Whether a full store refuses publications as `not_stored`, and removes entries only by their
     /// age. Default `true`. Otherwise, it removes its oldest entries at `bytes`.
     ///
-    /// A refusing store is full at seven eighths of `bytes`. It reserves the rest for publishers
-    /// that have stored less than 1/64 of `bytes` since midnight UTC. The last publication, and
-    /// what peers have accepted, can take it above that size.
+    /// A refusing store is full at seven eighths of `bytes`. From then on, a publisher's bytes
+    /// since midnight UTC must stay within an eighth of the room that is left. The publication that
+    /// fills the store, and what peers have accepted, can take it above `bytes`.
     pub refuses_when_full: bool,
 }
 
@@ -58,7 +58,7 @@ impl Default for Retention {
     fn default() -> Self {
         Self {
             age: Duration::from_secs(24 * 60 * 60),
-            bytes: 4 << 30,
+            bytes: Self::DEFAULT_BYTES,
             refuses_when_full: true,
         }
     }

@@ -16,6 +16,7 @@ mod presence;
 mod publishing;
 mod resume;
 mod rings;
+mod room;
 mod scripted_nodes;
 mod shares;
 mod subscribers;

@@ -17,7 +17,7 @@ use crate::base::time::Now;
 use crate::code::{CloseReason, DiagnosticCode, PublishRefusal, SubscribeRefusal};
 use crate::link::connection::Ending;
 use crate::station::flow::Wait;
-use crate::station::logs::{Effect, LogId, Room};
+use crate::station::logs::{Effect, LogId};
 use crate::station::types::{CursorId, Origin, Queue, Rejection, TopicId};
 use crate::store::{Event, Request};
 use crate::wire::{Frame, Publication, Via};
@@ -64,13 +64,11 @@ impl Station {
         let publisher = &input.publication.publisher;
         // The station's own publications may use the reserve, and have no quota.
         let is_own = input.origin.is_none();
-        let has_room = match log.room_for(input.publication.bytes.len()) {
-            Room::ForAll => true,
-            Room::Reserve(ration) => {
-                is_own || log.usage().stored_today(now.wall, publisher) < ration
-            }
-            Room::ForNobody => false,
-        };
+        let length = input.publication.bytes.len();
+        let has_room = log.room_for(length).admits(|| match is_own {
+            true => 0,
+            false => (log.usage().stored_today(now.wall, publisher)).saturating_add(length as u64),
+        });
         if !has_room {
             return Err(PublishRefusal::NotStored.into());
         }

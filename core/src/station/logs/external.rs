@@ -45,7 +45,7 @@ pub use self::transfer::{StreamReader, StreamWriter};
 use super::effect::Effect;
 use super::interface::{DurableLog, Log, Written};
 use super::output::Output;
-use super::room::Room;
+use super::room::{FullReport, Room};
 use super::usage::Usage;
 use crate::RealmId;
 use crate::backbone::{Entry, Request};
@@ -59,7 +59,7 @@ use crate::station::status::TopicInfo;
 use crate::station::types::{
     Arrival, Attached, CursorId, Origin, RealmIndex, Rejection, new_run_id,
 };
-use crate::store::KeptRealm;
+use crate::store::{KeptRealm, Retention};
 use crate::wire::{NUMBER_LIMIT, Position, Publication};
 
 /// A log is unavailable if it returns none of the station's entries for this long. This leaves a
@@ -114,8 +114,7 @@ pub(in crate::station) struct ExternalLog {
     /// Whether the store has taken an entry since it last refused one for lack of room.
     has_room: bool,
     size: Size,
-    /// Whether the operator was last told that the log is full.
-    is_reported_full: bool,
+    full_report: FullReport,
     budget: usize,
     /// Differs between stations, so that one heartbeat usually serves them all.
     heartbeat: Duration,
@@ -158,7 +157,7 @@ impl ExternalLog {
             is_available: true,
             has_room: true,
             size: Size::default(),
-            is_reported_full: false,
+            full_report: FullReport::ON_BACKBONE,
             budget,
             heartbeat: HEARTBEAT - Duration::from_millis(4 * u64::from(entropy.draw()[0])),
             deadline: now,
@@ -183,14 +182,18 @@ impl ExternalLog {
         !self.has_room || self.size.is_full()
     }
 
+    /// The size of the largest publication. A log that evicts and has no history is only a buffer,
+    /// so one publication may take all of it.
+    fn max_publication(&self) -> usize {
+        let retention = self.state.map(|state| state.retention);
+        let retention = retention.filter(|it| it.refuses_when_full || self.has_history());
+        let by_size = retention.map_or(usize::MAX, Retention::max_publication);
+        by_size.min(self.appends.max_object())
+    }
+
     /// Tells the operator if the log has become full, or has room again.
     fn report_room(&mut self) -> Option<Effect> {
-        let is_full = self.lacks_room();
-        let was_full = core::mem::replace(&mut self.is_reported_full, is_full);
-        (is_full != was_full).then(|| match is_full {
-            true => self.usage.report(DeliveryInterrupted, "backbone_full"),
-            false => Effect::Report(DeliveryResumed, "backbone_available"),
-        })
+        self.full_report.update(self.lacks_room(), &self.usage)
     }
 
     /// Prepares for an append, which the log must answer in time.
@@ -278,7 +281,8 @@ impl ExternalLog {
                 .end()
                 .is_some_and(|head| state.ends_with(head.sequence));
         if is_idle && is_current && state.allows_rare_heartbeats() {
-            let latest = self.head_at.saturating_add(self.heartbeat * RARE_HEARTBEAT);
+            let pause = (self.heartbeat * RARE_HEARTBEAT).max(state.pause_when_full());
+            let latest = self.head_at.saturating_add(pause);
             self.deadline = now.saturating_add(self.heartbeat).min(latest);
         }
         self.report_room()
@@ -333,7 +337,7 @@ impl ExternalLog {
                 self.appends.begin();
             }
             // `report_room` announces the end of a full log.
-            if !self.is_available && !self.is_reported_full {
+            if !self.is_available && !self.full_report.is_raised() {
                 effects.push(Effect::Report(DeliveryResumed, "backbone_available"));
             }
             (self.is_available, self.has_room) = (true, true);
@@ -534,7 +538,7 @@ impl DurableLog for ExternalLog {
     }
 
     fn refusal(&self, publication: &Publication<'_>) -> Option<Rejection<PublishRefusal>> {
-        let limit = self.appends.max_object();
+        let limit = self.max_publication();
         if !self.is_available {
             Some(PublishRefusal::Draining.into())
         } else if publication.one {

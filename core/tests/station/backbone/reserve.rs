@@ -72,6 +72,7 @@ fn a_burst_between_two_reports_of_the_size_leaves_the_reserve_to_light_publisher
 #[test]
 fn a_publication_that_cannot_fit_stops_no_other_and_shows_the_log_as_full() {
     let (mut cluster, light) = cluster();
+    assert_eq!(refused(&mut cluster, light, 1, 1000), 0);
     let limit = size(&cluster) + 3000;
     report(&mut cluster, limit);
     assert_eq!(full_stations(&mut cluster), 0);
@@ -79,5 +80,14 @@ fn a_publication_that_cannot_fit_stops_no_other_and_shows_the_log_as_full() {
     assert_eq!(full_stations(&mut cluster), 2);
     assert_eq!(refused(&mut cluster, light, 1, 10), 0);
     report(&mut cluster, 2 * limit);
+    assert_eq!(full_stations(&mut cluster), 0);
+}
+
+#[test]
+fn a_publication_above_seven_eighths_of_the_size_is_too_large_and_the_log_stays_healthy() {
+    let (mut cluster, _) = cluster();
+    report(&mut cluster, 4000);
+    assert_eq!(refused(&mut cluster, PUBLISHER, 1, 3500), 0);
+    assert!(cluster.log.entries.values().all(|it| it.bytes.len() < 3500));
     assert_eq!(full_stations(&mut cluster), 0);
 }

@@ -6,8 +6,12 @@
 //! station can append fewer of the empty entries, called *heartbeats*, with which it otherwise
 //! tests that.
 
+use crate::station::logs::room::Room;
 use crate::store::{Extent, KeptRealm, Retention};
 use crate::{Duration, RealmId};
+
+/// The longest time between two heartbeats in a full log.
+const MAX_PAUSE: Duration = Duration::from_hours(24);
 
 /// The limits and the contents of an external log, as its driver has just read them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,6 +29,19 @@ impl LogState {
     /// positions of idle subscribers.
     pub fn allows_rare_heartbeats(&self) -> bool {
         self.retention.age >= Duration::from_mins(30)
+    }
+
+    /// How long a full log goes without a heartbeat after its newest entry. Zero if it has room.
+    ///
+    /// One each minute would use up the reserve of `room.rs` within weeks. No position ages out
+    /// before the oldest entry does, so the pause lasts for half of the time until then.
+    pub(super) fn pause_when_full(&self) -> Duration {
+        let is_full = self.retention.room_at(self.extent.bytes) != Room::ForAll;
+        let Some(oldest_at) = self.extent.oldest_at.filter(|_| is_full) else {
+            return Duration::ZERO;
+        };
+        let held = Duration::from_millis(self.extent.last_at.since(oldest_at).unsigned_abs());
+        (self.retention.age.saturating_sub(held) / 2).min(MAX_PAUSE)
     }
 
     /// Whether the log's newest entry has this number.

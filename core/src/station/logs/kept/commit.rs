@@ -51,10 +51,11 @@ impl KeptLog {
     pub(super) fn begin_commit(&mut self, now: Now) -> Request {
         self.advance_clock(now);
         (self.is_commit_due, self.committed_last) = (false, true);
+        let limit = (self.pruning).removal_limit(&self.timeline.clock, &self.status.extent);
         let mut commit = Commit {
             entries: Vec::new(),
             state: None,
-            remove_before: self.remove_before(),
+            remove_before: self.timeline.times.stored_of(limit),
             max_bytes: self.pruning.evicts_above(),
             usage: None,
         };
@@ -118,13 +119,8 @@ impl KeptLog {
             effects.push(self.usage.report(NearLimit, "log_too_small"));
         }
         self.set_extent(extent);
-        let is_full = self.pruning.is_full(&extent, 0);
-        let was_full = core::mem::replace(&mut self.status.is_full, is_full);
-        match (was_full, is_full) {
-            (false, true) => effects.push(self.usage.report(DeliveryInterrupted, "log_full")),
-            (true, false) => effects.push(Effect::Report(DeliveryResumed, "log_writable")),
-            _ => {}
-        }
+        self.pruning.handle_removed(removed, &extent);
+        effects.extend(self.report_room());
         if result.is_stored {
             self.values.finish(extent.last, result.late);
             let staged = self.finish_commit(now.mono, commit, effects);
@@ -148,6 +144,12 @@ impl KeptLog {
         // A removal that is under way continues at once.
         self.is_commit_due |= removed > 0 && self.time_left() == Some(Duration::ZERO);
         self.schedule_check(now.mono);
+    }
+
+    /// Tells the operator if the log has become full, or has room again.
+    pub(super) fn report_room(&mut self) -> Option<Effect> {
+        self.status.is_full = self.pruning.is_full(&self.extent, 0);
+        (self.pruning.full_report).update(self.status.is_full, &self.usage)
     }
 
     /// The size that the commits so far suggest for this log.

@@ -7,6 +7,8 @@
 //! subscription, or *cursor*, to `Readers`, and returns `None` if its answer must wait for the
 //! store.
 
+use core::mem::discriminant;
+
 use super::KeptLog;
 use super::format::LOST;
 use super::start::Start;
@@ -29,7 +31,7 @@ impl DurableLog for KeptLog {
     }
 
     fn refusal(&self, publication: &Publication<'_>) -> Option<Rejection<PublishRefusal>> {
-        let limit = self.pruning.max_publication();
+        let limit = self.status.retention.max_publication();
         // An anycast is never stored, so the store's limits do not apply to it.
         if publication.one {
             None
@@ -47,12 +49,12 @@ impl DurableLog for KeptLog {
     fn is_full(&self) -> bool {
         // Only the store knows how much room the waiting entries will take. If they might reach
         // the reserve or its end, further publications wait for the result of their commit.
-        let room = |waiting| self.pruning.room(&self.extent, waiting);
+        let room = |waiting| discriminant(&self.pruning.room(&self.extent, waiting));
         self.appends.open_bytes() > self.max_commit || room(self.appends.memory()) != room(0)
     }
 
     fn room_for(&mut self, _: usize) -> Room {
-        self.pruning.room(&self.extent, 0)
+        self.pruning.room(&self.extent, self.appends.memory())
     }
 
     fn has_room_for_value(&self, publication: &Publication<'_>) -> bool {

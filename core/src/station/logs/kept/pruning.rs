@@ -8,7 +8,9 @@
 //!
 //! Ages follow a `SettledClock`, which trusts a jump of the wall clock only after the new time has
 //! held for a while. So a clock that is briefly wrong cannot erase the history. If that postpones a
-//! removal, the operator gets one warning.
+//! removal, the operator gets one warning. A full log cannot wait, because after a long stop it
+//! would refuse publishers for the sake of expired entries. It follows the wall clock at once, but
+//! in steps, and only until it has room.
 
 mod forecast;
 
@@ -16,8 +18,11 @@ use self::forecast::Forecast;
 use crate::WallMs;
 use crate::base::settled_clock::SettledClock;
 use crate::base::time::{Duration, Instant};
-use crate::station::logs::room::Room;
+use crate::station::logs::room::{FullReport, Room};
 use crate::store::{Extent, Retention};
+
+/// A step of a full log removes the entries of at most one part in this many of the age.
+const STEPS_PER_AGE: u64 = 1024;
 
 /// All times are wall times.
 #[derive(Debug)]
@@ -26,7 +31,10 @@ pub(super) struct Pruning {
     retention: Retention,
     /// Whether the log has warned that it postpones removals, since the clock was last settled.
     has_warned_of_clock: bool,
+    /// How far the next step goes beyond the oldest entry. It doubles while steps do not suffice.
+    step_ms: u64,
     forecast: Forecast,
+    pub(super) full_report: FullReport,
 }
 
 impl Pruning {
@@ -35,23 +43,40 @@ impl Pruning {
             age_ms: retention.age_ms(),
             retention,
             has_warned_of_clock: false,
+            step_ms: 1,
             forecast: Forecast::new(retention),
+            full_report: FullReport::ON_DISK,
         }
     }
 
-    /// The size of the largest publication. The store needs the rest for itself.
-    pub(super) fn max_publication(&self) -> usize {
-        usize::try_from(self.retention.bytes / 8 * 7).unwrap_or(usize::MAX)
-    }
-
-    /// The time before which entries are too old.
+    /// The time before which entries are certainly too old.
     pub(super) fn age_limit(&self, clock: &SettledClock) -> WallMs {
         clock.passed().saturating_sub(self.age_ms)
     }
 
+    /// The time before which the next commit removes entries.
+    pub(super) fn removal_limit(&self, clock: &SettledClock, extent: &Extent) -> WallMs {
+        let by_wall = clock.wall().saturating_sub(self.age_ms);
+        let oldest = extent.oldest_at.filter(|_| self.needs_room(extent));
+        let step = oldest.map(|at| at.saturating_add(self.step_ms).min(by_wall));
+        step.into_iter().fold(self.age_limit(clock), WallMs::max)
+    }
+
+    /// Sizes the next step, after a commit that has `removed` entries and has left `extent`.
+    pub(super) fn handle_removed(&mut self, removed: u64, extent: &Extent) {
+        self.step_ms = match removed > 0 && self.needs_room(extent) {
+            true => (2 * self.step_ms).min(self.age_ms / STEPS_PER_AGE + 1),
+            false => 1,
+        };
+    }
+
+    fn needs_room(&self, extent: &Extent) -> bool {
+        self.retention.needs_room_at(extent.bytes)
+    }
+
     /// The time until the oldest entry must go. `None` if the log is empty.
     pub(super) fn time_left(&self, clock: &SettledClock, extent: &Extent) -> Option<Duration> {
-        let left = extent.oldest_at?.since(self.age_limit(clock));
+        let left = extent.oldest_at?.since(self.removal_limit(clock, extent));
         Some(match u64::try_from(left) {
             Ok(left) if extent.bytes <= self.evicts_above() => Duration::from_millis(left + 1),
             _ => Duration::ZERO,

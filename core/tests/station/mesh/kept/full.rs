@@ -114,7 +114,7 @@ fn the_last_eighth_of_a_log_is_for_the_publishers_that_have_stored_little_today(
     let mut mesh = of_one_mib(1, 7 * 86_400, Store::default().retention.refuses_when_full);
     let (heavy, light) = (mesh.node(&[0]), mesh.node(&[0]));
     assert_eq!(use_quota(&mut mesh, heavy), 7);
-    // The small publications of a light publisher reach 1/64 of the size long before they fill it.
+    // A light publisher stops when it has stored an eighth of what is left, which is a ninth of it.
     let size = |mesh: &MeshNet| mesh.stations[0].status().kept[0].extent.bytes;
     let before = size(&mesh);
     mesh.publish(light, 200);
@@ -123,15 +123,52 @@ fn the_last_eighth_of_a_log_is_for_the_publishers_that_have_stored_little_today(
     let outcomes = std::mem::take(&mut mesh.outcomes);
     let count = |outcome| outcomes.iter().filter(|it| **it == outcome).count();
     let added = size(&mesh) - before;
-    assert!((16 << 10..20 << 10).contains(&added), "{added}");
+    assert!((13 << 10..17 << 10).contains(&added), "{added}");
     assert_eq!(count(ROUTED) + count(NOT_STORED), 201);
 
     mesh.set_wall_ahead(DAY as i64);
     mesh.run(10_000);
-    assert_eq!(use_quota(&mut mesh, heavy), 1);
+    assert_eq!(use_quota(&mut mesh, heavy), 0);
     mesh.publish(light, 1);
     mesh.run(1000);
-    assert_eq!(mesh.outcomes, [NOT_STORED], "the log has reached its size");
+    assert_eq!(mesh.outcomes, [ROUTED]);
+}
+
+/// A log of 16 MiB and one day, which a publisher has filled with one publication each second.
+fn filled() -> MeshNet {
+    let mut store = Store::default();
+    store.retention.bytes = 16 << 20;
+    let mut mesh = keeping(1, &store);
+    let publisher = mesh.node(&[0]);
+    while send_large(&mut mesh, publisher, 1) == [ROUTED] {}
+    mesh
+}
+
+#[test]
+fn after_a_long_stop_a_full_log_makes_room_at_once_and_keeps_making_it() {
+    let mut mesh = filled();
+    mesh.ms += 3 * DAY;
+    mesh.restart(0);
+    mesh.run(3000);
+    assert!(mesh.stations[0].status().accepting);
+    mesh.reports.clear();
+    let publisher = mesh.node(&[0]);
+    assert_eq!(use_quota(&mut mesh, publisher), 100);
+    assert!(!mesh.reports.contains(&(0, "log_full")));
+    assert!(!mesh.reports.contains(&(0, "log_evicting")));
+}
+
+#[test]
+fn a_wrong_clock_takes_from_a_full_log_only_the_room_that_it_needs() {
+    let mut mesh = filled();
+    let before = store(&mut mesh, 0).len();
+    mesh.set_wall_ahead(DAY as i64 / 2);
+    mesh.run(10 * MINUTE);
+    assert_eq!(store(&mut mesh, 0).len(), before, "nothing has its age yet");
+    mesh.set_wall_ahead(40 * DAY as i64);
+    mesh.run(30 * MINUTE);
+    assert_eq!(before - store(&mut mesh, 0).len(), 3);
+    assert!(mesh.reports.contains(&(0, "expiry_held")));
 }
 
 #[test]

@@ -271,7 +271,8 @@ const STATION: &[Row] = &[
     [
         "expiry_held",
         "the clock has jumped, or the process was stopped for long, so entries, keys and \
-         tombstones do not expire by the new time until it has held for an hour",
+         tombstones do not expire by the new time until it has held for an hour. a full log \
+         still removes as many as it needs to have room",
         "check this host's clock. if it is right, do nothing",
     ],
     [

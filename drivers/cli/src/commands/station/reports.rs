@@ -21,7 +21,8 @@ use crate::terminal::format::{clock_offset, count};
 use crate::terminal::stderr::log_event;
 use crate::values::names::{Names, shown, some_of};
 
-const CLOCK_WARNING: &str = "check the clock. nothing expires by it until it has held for an hour";
+const CLOCK_WARNING: &str =
+    "check the clock. until it has held for an hour, only a full log removes entries by it";
 
 /// How often the log sums up the members that keep trying although they are not admitted.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(3600);
