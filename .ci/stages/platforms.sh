@@ -42,6 +42,20 @@ c() {
     drivers/c/run
 }
 
+# Each client against the promises that all of them share. It reuses the builds of the stages
+# `build`, `extension` and `module`.
+clients() {
+    need faketime nats-server node npm /usr/bin/rustc
+    drivers/js/run build peers
+    cargo test --locked --workspace --no-run -q # two of the programs are examples
+    # AddressSanitizer does not start under libfaketime.
+    source scripts/targets.sh
+    compile_c on_c vectors/conformance/programs/on_c.c -fno-sanitize=all
+    cargo test --locked --workspace --test cli -- --ignored --test-threads 8 promises::clients:: |
+        tee "$target/clients.log"
+    grep -q '^test stories::' "$target/clients.log"
+}
+
 # The embedded node over its async driver, on the host.
 device() {
     if is_full; then drivers/embedded/run; else drivers/embedded/run --short; fi
