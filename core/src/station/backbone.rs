@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::code::PublishRefusal;
-use crate::{RealmId, WallMs};
+use crate::{NodeId, RealmId, WallMs};
 #[cfg(doc)]
 use crate::{Station, StationConfig};
 
@@ -74,6 +74,21 @@ pub enum Request {
         /// The signed publication.
         bytes: Bytes,
     },
+    /// Tell the other stations that an anycast has found no worker, as [`Event::Unrouted`]. This
+    /// only serves a warning, so it needs no answer and may be lost.
+    Unrouted(Unrouted),
+}
+
+/// An anycast publication that has found no worker at any station.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs, reason = "a driver decodes it")]
+pub struct Unrouted {
+    /// The realm of the publication.
+    pub realm: RealmId,
+    /// The node that has signed it.
+    pub publisher: NodeId,
+    /// Its topic.
+    pub topic: String,
 }
 
 /// Input from the driver.
@@ -142,6 +157,8 @@ pub enum Event {
         /// `None` means that no answer came.
         result: Option<Result<bool, PublishRefusal>>,
     },
+    /// A station has made a [`Request::Unrouted`]. This one warns if the topic has readers here.
+    Unrouted(Unrouted),
     /// The size limit of a log has removed entries before their age. The station warns of that once
     /// an hour, and names the heaviest publishers.
     Evicted {

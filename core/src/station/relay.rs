@@ -7,21 +7,30 @@
 //! anycast publications of this station's nodes. It keeps each one until the driver reports a
 //! result, with which the station answers the publisher.
 //!
+//! Only its own station knows a reader that is no worker. So that it can warn, the relay announces
+//! the topic of an anycast that has found no worker.
+//!
 //! The relay has no timer, so the driver must also report when no station has answered. At
 //! `MAX_UNANSWERED` publications or beyond `max_bytes`, the links of further publishers pause.
 
 use alloc::collections::VecDeque;
+use alloc::string::String;
+use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::types::{FilterKey, Origin};
-use crate::RealmId;
-use crate::backbone::Request;
+use crate::backbone::{Request, Unrouted};
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::wire::Publication;
+use crate::{Duration, Instant, RealmId};
 
 /// The most anycast publications without an answer.
 const MAX_UNANSWERED: usize = 4096;
+/// The most topics that are announced in one `UNROUTED_PERIOD`, each of them once. A publisher must
+/// not be able to crowd out the other messages between the stations.
+const MAX_UNROUTED: usize = 16;
+const UNROUTED_PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Relay {
@@ -36,6 +45,9 @@ pub(super) struct Relay {
     unanswered: BTreeMap<u64, (Origin, Bytes)>,
     last_id: u64,
     bytes: usize,
+    /// The topics that were announced in the period that lasts until `unrouted_until`.
+    unrouted: Vec<(RealmId, String)>,
+    unrouted_until: Instant,
 }
 
 impl Relay {
@@ -103,6 +115,19 @@ impl Relay {
         self.unanswered
             .remove(&id)
             .inspect(|(_, bytes)| self.bytes -= bytes.len())
+    }
+
+    /// Tells the other stations of an anycast that has found no worker.
+    pub(super) fn announce(&mut self, now: Instant, anycast: Unrouted) {
+        if self.unrouted_until <= now {
+            self.unrouted.clear();
+            self.unrouted_until = now.saturating_add(UNROUTED_PERIOD);
+        }
+        let key = (anycast.realm, anycast.topic.clone());
+        if self.unrouted.len() < MAX_UNROUTED && !self.unrouted.contains(&key) {
+            self.unrouted.push(key);
+            self.requests.push_back(Request::Unrouted(anycast));
+        }
     }
 
     pub(super) fn poll_request(&mut self) -> Option<Request> {

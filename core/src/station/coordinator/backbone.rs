@@ -13,7 +13,7 @@ use super::Station;
 use super::anycast::RelayOutcome;
 use super::publish::Admitted;
 use super::submission::Submission;
-use crate::backbone::{Event, Request};
+use crate::backbone::{Event, Request, Unrouted};
 use crate::base::time::Now;
 use crate::code::{CloseReason, ObjectFault, PublishRefusal};
 use crate::link::connection::Ending;
@@ -119,6 +119,7 @@ impl Station {
                 let (origin, object) = self.relay.settle(id)?;
                 self.answer_anycast(now, origin, &object, RelayOutcome::from_result(result));
             }
+            Event::Unrouted(anycast) => self.handle_unrouted(now, &anycast),
         }
         None
     }
@@ -139,7 +140,18 @@ impl Station {
                 self.counts.anycasts_unrouted += 1;
                 if let Some(publication) = parse() {
                     let sender = self.links.remote_id(link).unwrap_or(publication.publisher);
-                    self.add_dead_letter(now, &self.submission(sender, Via::Direct, publication));
+                    let input = self.submission(sender, Via::Direct, publication);
+                    let has_warned = self.warn_of_readers(now, link, &input);
+                    // Only workers subscribe to calls.
+                    if !has_warned && !call::is_call_topic(input.publication.topic) {
+                        let anycast = Unrouted {
+                            realm: input.publication.realm,
+                            publisher: input.publication.publisher,
+                            topic: input.publication.topic.into(),
+                        };
+                        self.relay.announce(now.mono, anycast);
+                    }
+                    self.add_dead_letter(now, &input);
                 }
                 Ok(0)
             }

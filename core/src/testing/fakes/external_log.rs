@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::backbone::{Entry, Event, Request};
+use crate::backbone::{Entry, Event, Request, Unrouted};
 use crate::{Now, RealmId, Rng, Seed, Station};
 
 /// The log of one realm.
@@ -94,6 +94,8 @@ pub struct LogDriver {
     pub interests: BTreeSet<String>,
     /// The id and the bytes of each anycast publication that the caller has yet to forward.
     pub forwards: Vec<(u64, Bytes)>,
+    /// The anycasts without a worker that the station has announced.
+    pub unrouted: Vec<Unrouted>,
     requests: VecDeque<Request>,
 }
 
@@ -161,6 +163,7 @@ impl LogDriver {
                     false => assert!(self.interests.remove(&filter)),
                 },
                 Request::Forward { id, bytes, .. } => self.forwards.push((id, bytes)),
+                Request::Unrouted(anycast) => self.unrouted.push(anycast),
             }
         }
     }

@@ -339,6 +339,26 @@ fn an_anycast_bypasses_the_log_and_gets_the_answer_of_the_other_station() {
 }
 
 #[test]
+fn each_topic_without_a_worker_is_announced_once_and_only_a_few_in_a_second() {
+    let mut backbone = BackboneStation::new(config(101));
+    for seq in 1..=40 {
+        let topic = &format!("jobs/{}", seq / 2);
+        let fact = Fact {
+            one: true,
+            topic,
+            ..Fact::numbered(seq)
+        };
+        backbone.nodes.send_publish(PUBLISHER, fact);
+        backbone.drive(1);
+        let ((id, _), result) = (backbone.driver.forwards.remove(0), Some(Ok(false)));
+        backbone.handle(Event::Forwarded { id, result });
+        assert_eq!(backbone.read(PUBLISHER), ["no_subscriber 0"]);
+    }
+    let announced = backbone.driver.unrouted.iter().map(|it| it.topic.clone());
+    assert!(announced.eq((0..16).map(|topic| format!("jobs/{topic}"))));
+}
+
+#[test]
 fn other_realms_and_readers_that_cannot_verify_batches_are_refused() {
     let other = config(100).backbone("test", [RealmId::of_name("other")], MAX_ENTRY);
     for (config, answer) in [

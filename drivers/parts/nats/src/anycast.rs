@@ -3,7 +3,8 @@
 //!
 //! An anycast must reach only one subscriber, so it cannot use the shared stream. `forward` sends
 //! it as a NATS request to a queue group. Each station with a matching subscriber runs `serve`, and
-//! replies with the outcome.
+//! replies with the outcome. If no station has a worker, the publisher's station announces the
+//! topic, so that a station with other readers can warn.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,9 @@ use std::time::Duration;
 use async_nats::{Client, Message, RequestErrorKind, Subscriber};
 use bytes::Bytes;
 use futures_util::StreamExt;
+use tidings::backbone::Unrouted;
 use tidings::code::PublishRefusal;
+use tidings::{NodeId, RealmId};
 use tidings_tokio::StationHandle;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
@@ -25,6 +28,8 @@ const QUEUE_GROUP: &str = "stations";
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 /// The pauses before further attempts, in ms. Each may reach another station.
 const RETRY_PAUSES: [u64; 6] = [1, 4, 16, 64, 128, 256];
+/// The last token of the subject on which stations announce anycasts that have found no worker.
+pub(crate) const UNROUTED: &str = "unrouted";
 const ROUTED: &str = "routed";
 const NO_SUBSCRIBER: &str = "no_subscriber";
 
@@ -93,6 +98,21 @@ pub(crate) async fn forward(link: &Link, subject: String, bytes: Bytes) -> Outco
         Err(_) if len > link.payload.get() => Outcome::Refused(PublishRefusal::TooLarge),
         Err(_) => Outcome::Unanswered,
     }
+}
+
+pub(crate) fn encode_unrouted(anycast: &Unrouted) -> Bytes {
+    let (realm, publisher) = (anycast.realm.as_bytes(), anycast.publisher.as_bytes());
+    [realm, publisher, anycast.topic.as_bytes()].concat().into()
+}
+
+pub(crate) fn decode_unrouted(message: &[u8]) -> Option<Unrouted> {
+    let (realm, rest) = message.split_first_chunk()?;
+    let (publisher, topic) = rest.split_first_chunk()?;
+    Some(Unrouted {
+        realm: RealmId::new(*realm),
+        publisher: NodeId::new(*publisher),
+        topic: str::from_utf8(topic).ok()?.to_owned(),
+    })
 }
 
 /// The subscription to the anycasts of one filter. It moves to each new NATS client.

@@ -3,6 +3,8 @@
 //!
 //! A stream may have lost a tombstone, or have no room for it. A station therefore announces each
 //! record that it cannot append, and a starting station asks the others for their tombstones.
+//!
+//! The same subscription brings the announcements of anycasts that have found no worker.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,11 +13,13 @@ use async_nats::{Subject, Subscriber};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use sha2::{Digest, Sha256};
+use tidings::backbone::Event;
 use tidings::code::RecordRefusal;
 use tidings::record::Record;
 use tidings_tokio::StationHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use crate::anycast;
 use crate::layout::Layout;
 use crate::link::Link;
 
@@ -30,20 +34,22 @@ pub(crate) struct Others {
     records: Subject,
     /// An empty message here says that the stream exists.
     terms: Subject,
-    /// Matches both subjects, so that they take one of the account's subscriptions.
-    both: Subject,
+    unrouted: Subject,
+    /// Matches these subjects, so that they take one of the account's subscriptions.
+    all: Subject,
 }
 
 impl Others {
     pub(crate) fn new(station: StationHandle, link: Arc<Link>, layout: &Layout) -> Self {
-        let [records, terms, both] =
-            ["records", "terms", "*"].map(|matter| layout.stations_subject(matter).into());
+        let [records, terms, unrouted, all] = ["records", "terms", anycast::UNROUTED, "*"]
+            .map(|matter| layout.stations_subject(matter).into());
         Self {
             station,
             link,
             records,
             terms,
-            both,
+            unrouted,
+            all,
         }
     }
 
@@ -80,7 +86,7 @@ impl Others {
 
     /// Subscribes to the questions and the announcements of the other stations.
     pub(crate) async fn listen(&self) -> Result<Subscriber, async_nats::Error> {
-        let messages = self.link.client().subscribe(self.both.clone()).await?;
+        let messages = self.link.client().subscribe(self.all.clone()).await?;
         timeout(SILENCE, self.link.client().flush()).await.ok();
         Ok(messages)
     }
@@ -93,6 +99,7 @@ impl Others {
         while let Some(message) = messages.next().await {
             let is_of_terms = message.subject == self.terms;
             match message.reply {
+                _ if message.subject == self.unrouted => self.handle_unrouted(&message.payload),
                 // Later releases may add subjects.
                 _ if !is_of_terms && message.subject != self.records => {}
                 None if is_of_terms && message.payload.is_empty() => on_terms(),
@@ -100,6 +107,13 @@ impl Others {
                 Some(reply) if !is_of_terms => self.answer(reply, &message.payload).await,
                 Some(_) => {}
             }
+        }
+    }
+
+    fn handle_unrouted(&self, message: &[u8]) {
+        if let Some(event) = anycast::decode_unrouted(message).map(Event::Unrouted) {
+            self.station
+                .with(|station, now| station.handle_backbone(now, event));
         }
     }
 

@@ -109,6 +109,13 @@ impl Requests {
                     Event::Forwarded { id, result }
                 });
             }
+            Request::Unrouted(anycast) => {
+                let subject = self.layout.stations_subject(anycast::UNROUTED);
+                let (link, message) = (Arc::clone(&self.link), anycast::encode_unrouted(&anycast));
+                self.tasks.spawn(async move {
+                    link.client().publish(subject, message).await.ok();
+                });
+            }
             _ => tracing::error!("the station made an unknown request; upgrade tidings-nats"),
         }
     }
