@@ -9,7 +9,9 @@ use alloc::vec::Vec;
 use crate::StationRef;
 use crate::api::error::LinkError;
 use crate::base::time::{Duration, Instant, WallMs};
-use crate::code::{CloseReason, DropReason, SealPolicy, SourceRefusal, UnopenedReason};
+use crate::code::{
+    CloseReason, DropReason, PublishRefusal, SealPolicy, SourceRefusal, UnopenedReason,
+};
 use crate::diagnostic::FaultCounts;
 use crate::keyring::KeyringStats;
 use crate::link::ProbeCounts;
@@ -82,6 +84,8 @@ pub struct ClientStatus {
     pub subscriptions: usize,
     /// The number of publications without an outcome yet.
     pub unsettled: usize,
+    /// Why they wait, if a station has refused them. See [`crate::Client::last_refusal`].
+    pub last_refusal: Option<PublishRefusal>,
     /// The number of lanes, not counting idle ones.
     pub lanes: usize,
     /// The fill level of the duplicate table, in percent.

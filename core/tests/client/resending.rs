@@ -3,7 +3,7 @@
 mod failover;
 mod network;
 
-use tidings::code::{CloseReason, OutcomeCode, PublishRefusal};
+use tidings::code::{CloseReason, DiagnosticCode, OutcomeCode, PublishRefusal};
 use tidings::wire::{Frame, Phase, Publication, Published};
 use tidings::{
     Action, Batches, Client, ClientConfig, ClientLimits, Intake, LinkEvent, Outcome, Publish,
@@ -12,7 +12,9 @@ use tidings::{
 
 use crate::common::{Far, TOPIC, at, base_config, client, move_to, realm, secs, signer};
 
-use PublishRefusal::{DedupFull, Draining, NotAllowed, TooLarge, TopicsFull, WindowFull};
+use PublishRefusal::{
+    DedupFull, Draining, NotAllowed, NotStored, TooLarge, TopicsFull, WindowFull,
+};
 
 const OTHER_TOPIC: &str = "weather/other";
 const ROUTED: Outcome = Outcome::Routed { subscribers: 1 };
@@ -131,6 +133,50 @@ fn window(size: usize) -> ClientLimits {
     let mut limits = ClientLimits::default();
     limits.publish_window = size;
     limits
+}
+
+#[test]
+fn a_wait_has_the_last_refusal_of_the_oldest_publication() {
+    let mut publisher = Publisher::connected();
+    publisher.publish(1);
+    publisher.request(on(OTHER_TOPIC)).unwrap();
+    let mut reports = Vec::new();
+    for refusal in [Some(Draining), Some(NotStored), Some(NotStored), None] {
+        assert_eq!(publisher.sent(0), [1, 1]);
+        publisher.answer(0, 1, refusal);
+        publisher.answer(0, 1, Some(TopicsFull));
+        let oldest = refusal.unwrap_or(TopicsFull);
+        assert_eq!(publisher.client.status().last_refusal, Some(oldest));
+        let actions = std::iter::from_fn(|| publisher.client.poll_action());
+        reports.push(Vec::from_iter(actions.filter_map(|action| match action {
+            Action::Report(report) => Some(report.to_string()),
+            _ => None,
+        })));
+        publisher.wait(500);
+    }
+    // One refusal is routine, and a series gets one report in ten seconds.
+    let delayed = ["publication_delayed: not_stored"];
+    assert_eq!(reports, [&[][..], &delayed, &[], &[]]);
+    assert_eq!(publisher.sent(0), [1]);
+    publisher.answer(0, 1, None);
+    assert_eq!(publisher.client.last_refusal(), None);
+}
+
+#[test]
+fn a_refusal_is_no_delay_if_another_station_has_accepted() {
+    let mut publisher = Publisher::new(|config| config.replication_factor(2));
+    (0..2).for_each(|station| publisher.connect(station));
+    publisher.publish(1);
+    assert_eq!([publisher.sent(0), publisher.sent(1)], [[1], [1]]);
+    publisher.answer(0, 1, Some(NotStored));
+    publisher.answer(1, 1, None);
+    assert_eq!(publisher.client.last_refusal(), None);
+    assert_eq!(publisher.sent(0), [1]);
+    publisher.answer(0, 1, Some(NotStored));
+    let delays = publisher
+        .client
+        .reported(DiagnosticCode::PublicationDelayed);
+    assert_eq!((publisher.outcomes(), delays), (vec![ROUTED], 0));
 }
 
 #[test]

@@ -125,7 +125,7 @@ impl Driver {
                 },
                 News::Submitted(op) => (op, Ok(JsValue::NULL)),
                 News::Warning(warning) => {
-                    (self.context().log()).warning(warning, || steps::unreachable(self));
+                    (self.context().log()).warning(warning, || steps::delay(self));
                     continue;
                 }
             };

@@ -95,7 +95,7 @@ impl Chores {
     fn warn(&self, shared: &Shared<Client>, warning: Warning) {
         self.log.warning(warning, || {
             let driver = &shared.lock().driver;
-            tidings_common::node::why_unlinked(driver.machine(), driver.tls_faults())
+            tidings_common::node::Delay::of(driver.machine(), driver.tls_faults())
         });
     }
 

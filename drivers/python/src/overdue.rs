@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use pyo3::prelude::*;
 use pyo3::types::IntoPyDict;
+use tidings::code::PublishRefusal;
+use tidings::outbox::Cause;
 
 use crate::errors::TimedOut;
 
@@ -42,9 +44,38 @@ pub(crate) enum Awaited {
 }
 
 impl Awaited {
-    /// The exception for a caller that gives the step up now.
-    pub(crate) fn timed_out<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        let (may_arrive, text) = match self {
+    /// The exception for a caller that gives the step up now. `refusal` is why the node resends.
+    pub(crate) fn timed_out<'py>(
+        &self,
+        py: Python<'py>,
+        refusal: Option<PublishRefusal>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let (may_arrive, text) = self.explain();
+        let text = refusal
+            .and_then(|it| self.quote(it))
+            .unwrap_or_else(|| text.to_owned());
+        let keywords = [("may_arrive", may_arrive)].into_py_dict(py)?;
+        py.get_type::<TimedOut>().call((text,), Some(&keywords))
+    }
+
+    /// The message of a call that has waited behind a station's refusal.
+    fn quote(&self, refusal: PublishRefusal) -> Option<String> {
+        let fate = match self {
+            Self::Line(call) if call.is_taken.load(Ordering::Relaxed) => {
+                "no station accepted the fact within the timeout, but the node still resends it"
+            }
+            Self::Room | Self::Line(_) => {
+                "the node could not take the fact within the timeout, so it will not arrive"
+            }
+            Self::Flush => "some facts have no outcome after the timeout, and may still arrive",
+            _ => return None,
+        };
+        Some(format!("{fate}: {}", Cause::Refused(refusal)))
+    }
+
+    /// Whether a fact may still arrive, and the message.
+    fn explain(&self) -> (bool, &'static str) {
+        match self {
             Self::Item => (false, "nothing arrived within the timeout; wait again"),
             Self::Link => (
                 false,
@@ -78,8 +109,6 @@ impl Awaited {
                 "some facts have no outcome after the timeout, and may still arrive; check \
                  `node.links`, and flush again",
             ),
-        };
-        let keywords = [("may_arrive", may_arrive)].into_py_dict(py)?;
-        py.get_type::<TimedOut>().call((text,), Some(&keywords))
+        }
     }
 }

@@ -4,7 +4,7 @@
 use super::Client;
 use crate::api::limits::MemoryReport;
 use crate::client::{ClientStatus, GroupStatus, SubscriptionStatus};
-use crate::code::DiagnosticCode;
+use crate::code::{DiagnosticCode, PublishRefusal};
 use crate::{Duration, GroupId, LinkId, NodeId, SubscriptionId};
 
 impl Client {
@@ -35,6 +35,12 @@ impl Client {
         self.reports.total(code)
     }
 
+    /// Why publications wait: the last transient refusal of the oldest one that the client resends
+    /// after a refusal. [`PublishRefusal::explain`] has the next step.
+    pub fn last_refusal(&self) -> Option<PublishRefusal> {
+        self.publishing.refusal(None)
+    }
+
     /// A snapshot of the links and counters.
     pub fn status(&self) -> ClientStatus {
         let counts = self.links.connections.counts();
@@ -44,6 +50,7 @@ impl Client {
             links: self.links.status().collect(),
             subscriptions: self.subscriptions.len(),
             unsettled: self.publishing.len(),
+            last_refusal: self.last_refusal(),
             lanes: self.subscriptions.lanes(),
             dedup_fill: self.duplicates.fill(),
             faults: self.reports.faults.clone(),

@@ -78,6 +78,8 @@ pub(super) struct Unsettled {
     /// The number of further links that it waits for.
     pub(super) links_needed: usize,
     pub(super) resend: Option<Resend>,
+    /// The last transient refusal on any link. The end of that link does not clear it.
+    refusal: Option<PublishRefusal>,
     /// Whether resending has ended with a final answer.
     is_decided: bool,
     /// Whether a station may have admitted the publication without an answer.
@@ -110,6 +112,7 @@ impl Unsettled {
             more_attempts: Vec::new(),
             links_needed: 0,
             resend,
+            refusal: None,
             is_decided: false,
             is_in_doubt: false,
             may_be_logged: false,
@@ -158,6 +161,11 @@ impl Unsettled {
         })
     }
 
+    /// Whether a link's last answer was a transient refusal.
+    pub(super) fn is_refused_by(&mut self, link: LinkId) -> bool {
+        self.attempt(link).is_some_and(|it| it.refusal.is_some())
+    }
+
     /// Whether the publication must be resent, and is on no link.
     pub(super) fn is_stranded(&self) -> bool {
         self.is_resending() && self.awaiting().next().is_none()
@@ -165,6 +173,11 @@ impl Unsettled {
 
     pub(super) fn is_resending(&self) -> bool {
         self.resend.is_some() && !self.is_decided
+    }
+
+    /// The last transient refusal, for as long as the publication is resent.
+    pub(super) fn refusal(&self) -> Option<PublishRefusal> {
+        self.refusal.filter(|_| !self.is_decided)
     }
 
     /// Whether the publication may be sent many times, and must keep its place in its sequence.
@@ -228,6 +241,7 @@ impl Unsettled {
             (attempt.owes_answer, attempt.refusal) = (false, transient);
             attempt.has_no_subscriber = outcome == Outcome::NoSubscriber;
         }
+        self.refusal = transient;
         if transient.is_none() {
             self.decide(outcome);
         }

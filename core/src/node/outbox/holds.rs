@@ -155,6 +155,11 @@ impl Holds {
         self.by_queue.get(&queue).filter(|hold| hold.row == row)
     }
 
+    /// The last cause that was reported for a queue that is still held.
+    pub(super) fn cause(&self, queue: QueueId) -> Option<Cause> {
+        self.by_queue.get(&queue)?.cause
+    }
+
     /// How often the row at which a queue is held was cut.
     pub(super) fn cuts(&self, queue: QueueId) -> u8 {
         self.by_queue.get(&queue).map_or(0, |hold| hold.cuts)

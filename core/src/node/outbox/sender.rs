@@ -218,6 +218,25 @@ impl Sender {
         self.advance(client);
     }
 
+    /// Puts the transient refusals of the window into the next `Commit`. The client resends such
+    /// rows for minutes before they return with that cause. This searches the client's publications
+    /// for each overdue topic, so call it only a few times a second.
+    pub fn note_refusals(&mut self, client: &Client) {
+        if client.last_refusal().is_none() {
+            return;
+        }
+        for topic in self.topics.values_mut() {
+            let queue = topic.queue;
+            if topic.is_overdue(self.now.mono)
+                && let Some(refusal) = client.last_refusal_of(queue)
+                && self.holds.cause(queue) != Some(Cause::Refused(refusal))
+            {
+                let held = topic.handle_delayed(refusal, self.holds.cuts(queue));
+                self.commit.held.extend(held);
+            }
+        }
+    }
+
     fn send(&mut self, client: &mut Client) {
         while let Some(&(queue, index)) = self.ready.front() {
             let send = |publication| client.send_stored(self.now, publication);

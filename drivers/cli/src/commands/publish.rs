@@ -94,7 +94,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     };
     let result = tokio::select! {
         result = sender.publish_all(&mut input) => result,
-        () = ledger.show_progress() => Ok(()),
+        () = ledger.show_progress(&node) => Ok(()),
         () = Shutdown::requested() => Ok(()),
     };
     sender.in_flight.settle_all().await;

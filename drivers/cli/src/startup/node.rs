@@ -76,7 +76,10 @@ pub(crate) fn with_logs(settings: NodeSettings) -> NodeSettings {
 /// The subcommands report outages and outcomes in their own words.
 fn log_sink() -> Log {
     Log::to(|subject, text| {
-        if matches!(subject, Subject::Grant | Subject::Keys | Subject::Outbox) {
+        if matches!(
+            subject,
+            Subject::Grant | Subject::Keys | Subject::Outbox | Subject::Refusals
+        ) {
             log(text);
         }
     })

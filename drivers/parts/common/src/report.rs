@@ -5,8 +5,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use tidings::DialFailure;
-use tidings::code::{CloseReason, DiagnosticCode};
+use tidings::code::{CloseReason, DiagnosticCode, PublishRefusal};
 use tidings::diagnostic::Diagnostic;
+use tidings::outbox::Cause;
 use tracing::dispatcher;
 use tracing::subscriber::NoSubscriber;
 
@@ -36,7 +37,10 @@ impl Reporter {
         if code == DiagnosticCode::DeliveryResumed || reason == CloseReason::Normal.text() {
             tracing::info!(target: "tidings::report", count, station, reason, "{}", code.text());
         } else {
-            let cause = cause.and_then(DialFailure::message);
+            let refusal = PublishRefusal::from_text(reason)
+                .filter(|_| code == DiagnosticCode::PublicationDelayed)
+                .map(|it| Cause::Refused(it).to_string());
+            let cause = refusal.as_deref().or_else(|| cause?.message());
             tracing::warn!(target: "tidings::report", count, station, reason, cause, "{}", code.text());
         }
         if let Some(callback) = &self.0 {

@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use tidings::outbox::Cause;
 use tidings::{Outcome, Publish, Refused};
 use tidings_common::node::line::{Mode, Place};
 use tidings_common::node::{line_error, line_up};
@@ -165,6 +166,8 @@ impl<'a> InFlight<'a> {
     }
 
     fn give_up(&self) -> Failure {
+        let refusal = (self.node.status().last_refusal).or_else(|| self.ledger.last_refusal());
+        let refusal = refusal.filter(|_| node::is_connected(self.node));
         // Each later publication would wait for the rest of its own time.
         for unsettled in &self.pending {
             unsettled.outcome.cancel().ok();
@@ -174,8 +177,14 @@ impl<'a> InFlight<'a> {
             false => Exit::NoStation,
         };
         let waited = format::duration(node::outage_timeout(self.args));
-        let next = "check the stations, or resend for longer with --wait";
-        let line = format!("gave up: no station accepted a publication within {waited}. {next}");
+        let next = refusal.map_or_else(
+            || "check the stations".into(),
+            |it| Cause::Refused(it).to_string(),
+        );
+        let line = format!(
+            "gave up: no station accepted a publication within {waited}. {next}, or resend for \
+             longer with --wait"
+        );
         Failure::new(exit, line)
     }
 

@@ -9,6 +9,8 @@ use std::cell::Cell;
 
 use tidings::Outcome;
 use tidings::code::PublishRefusal;
+use tidings::outbox::Cause;
+use tidings_tokio::Node;
 use tokio::time::Instant;
 
 use crate::terminal::exit::Exit;
@@ -146,6 +148,11 @@ impl Ledger {
         }
     }
 
+    /// The last refusal that has settled a publication.
+    pub(super) fn last_refusal(&self) -> Option<PublishRefusal> {
+        self.last_refusal.get()
+    }
+
     /// Whether the last refusal is that of an anycast without a worker.
     pub(super) fn lacked_worker(&self) -> bool {
         self.last_refusal.get() == Some(PublishRefusal::NoWorker)
@@ -165,8 +172,9 @@ impl Ledger {
     }
 
     /// Shows progress until cancelled: every second on a terminal, and otherwise every 5 s in
-    /// which a count has changed or an answer is outstanding.
-    pub(super) async fn show_progress(&self) {
+    /// which a count has changed or an answer is outstanding. It quotes a refusal after which
+    /// `node` still resends.
+    pub(super) async fn show_progress(&self, node: &Node) {
         let mut throttle = Throttle::new();
         let terminal = throttle.is_terminal();
         let mut before = [0; 3];
@@ -174,6 +182,7 @@ impl Ledger {
             throttle.due().await;
             let counts = [self.published.get(), self.answered(), self.skipped.get()];
             let has_changed = std::mem::replace(&mut before, counts) != counts;
+            let refusal = node.status().last_refusal;
             if terminal && self.is_stored {
                 throttle.show(format_args!(
                     "stored {}{}",
@@ -182,12 +191,17 @@ impl Ledger {
                 ));
             } else if terminal {
                 let (published, answered) = (count(self.published.get()), count(self.answered()));
+                // A terminal redraws one short line, below the warning that has the next step.
+                let why = refusal
+                    .map(|it| format!(", resending after {it}"))
+                    .unwrap_or_default();
                 throttle.show(format_args!(
-                    "published {published}, answered {answered}{}",
+                    "published {published}, answered {answered}{}{why}",
                     self.rate()
                 ));
             } else if has_changed || self.unanswered() > 0 {
-                throttle.show(self.line());
+                let why = refusal.map(|it| format!(". resending: {}", Cause::Refused(it)));
+                throttle.show(self.line() + &why.unwrap_or_default());
             }
         }
     }

@@ -59,7 +59,7 @@ pub use self::sending::{
 pub use self::target::{Target, connect, first_link, ready};
 use self::turns::Turns;
 pub use self::viewing::Viewing;
-pub use self::wait::{DrainLimit, unreachable, why_unlinked};
+pub use self::wait::{Delay, DrainLimit, delay, unreachable};
 pub use self::watching::Watching;
 use crate::files::{FileError, GrantSource};
 use crate::requests::NodeHandle;

@@ -64,7 +64,7 @@ fn drain_until(
         (Some(drain), _) => drain(),
         (None, flush) => flush.as_mut()?().or_else(|| {
             (wait.elapsed(node.context()) >= limit.total).then(|| {
-                let reason = wait::unreachable(node).map(|error| error.to_string());
+                let reason = wait::delay(node).map(|it| it.to_string());
                 Err(NodeError::NotDrained {
                     waiting: node.poll_client(|client, _| client.status().unsettled) as u64,
                     set_aside: 0,

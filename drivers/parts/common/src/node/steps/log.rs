@@ -18,6 +18,8 @@ pub enum Subject {
     Outbox,
     Publications,
     Reader,
+    /// A station refuses publications, which the node still resends.
+    Refusals,
     Stations,
 }
 

@@ -5,10 +5,14 @@
 //! between its attempts. That starts at its first use, so a call that succeeds at once does not
 //! read the clock. After `LASTING` it logs one warning, so that a long wait does not look like a
 //! hang. At the limit it only says that the time is over, and the step chooses the error. Most use
-//! `unreachable`, which says why the node has no link.
+//! `unreachable`, which says why the node has no link. A wait for publications uses `delay`, which
+//! also quotes a station's transient refusal.
 
+use std::fmt;
 use std::time::Duration;
 
+use tidings::code::PublishRefusal;
+use tidings::outbox::Cause;
 use tidings::tls::TlsFaults;
 use tidings::{Client, Instant, Refusal};
 
@@ -19,6 +23,35 @@ use crate::{NodeError, WaitError, links_up};
 
 /// The reason in `NotDrained` if the node knows of no failure.
 pub(super) const NOT_YET: &str = "the stations have not answered yet; wait longer";
+
+/// Why no station accepts the node's publications. `Display` also writes the next step.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Delay {
+    /// A station has refused them, and the node resends them.
+    Refused(PublishRefusal),
+    /// The node has no link.
+    Unreachable(NodeError),
+}
+
+impl Delay {
+    /// Like [`delay`], for a driver that has locked its client.
+    pub fn of(client: &Client, faults: TlsFaults) -> Option<Self> {
+        match links_up(client) {
+            0 => Some(Self::Unreachable(NodeError::unreachable(client, faults))),
+            _ => client.last_refusal().map(Self::Refused),
+        }
+    }
+}
+
+impl fmt::Display for Delay {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Refused(reason) => Cause::Refused(*reason).fmt(f),
+            Self::Unreachable(error) => error.fmt(f),
+        }
+    }
+}
 
 /// When a drain gives up.
 #[derive(Clone, Copy, Debug)]
@@ -92,16 +125,19 @@ pub(super) fn patience(node: &impl Driver) -> Duration {
 /// Explains why the node has no link. Returns `None` if it has one.
 pub fn unreachable(node: &impl Driver) -> Option<NodeError> {
     let faults = node.tls_faults();
-    let error = node.poll_client(|client, _| why_unlinked(client, faults))?;
+    let error = node.poll_client(|client, _| {
+        (links_up(client) == 0).then(|| NodeError::unreachable(client, faults))
+    })?;
     Some(match node.is_abandoned() {
         true => NodeError::Refused(Refusal::Closed),
         false => error,
     })
 }
 
-/// Like [`unreachable()`], for a driver that has locked its client.
-pub fn why_unlinked(client: &Client, faults: TlsFaults) -> Option<NodeError> {
-    (links_up(client) == 0).then(|| NodeError::unreachable(client, faults))
+/// Explains why publications wait. Returns `None` if a station is merely slow to answer.
+pub fn delay(node: &impl Driver) -> Option<Delay> {
+    let refusal = || node.poll_client(|client, _| client.last_refusal());
+    (unreachable(node).map(Delay::Unreachable)).or_else(|| refusal().map(Delay::Refused))
 }
 
 /// The error of a reader that no station has answered in time.
@@ -116,12 +152,19 @@ pub(super) fn log_stations(node: &impl Driver, limit: Duration) {
 
 /// Logs that a call has been waiting for `cause`, and gives up after `limit`.
 pub(super) fn log_stalled(node: &impl Driver, cause: Refusal, limit: Duration) {
-    (node.context().log).warning(Warning::Stalled(cause, limit), || unreachable(node));
+    let unreachable = || unreachable(node).map(Delay::Unreachable);
+    (node.context().log).warning(Warning::Stalled(cause, limit), unreachable);
+}
+
+/// Logs that a call has been waiting for the outcomes of publications.
+pub(super) fn log_publications(node: &impl Driver) {
+    let warning = Warning::Stalled(Refusal::NoStation, patience(node));
+    node.context().log.warning(warning, || delay(node));
 }
 
 impl Log {
-    /// Words a warning. `unreachable` explains why the node has no link, if it has none.
-    pub fn warning(self, warning: Warning, unreachable: impl FnOnce() -> Option<NodeError>) {
+    /// Words a warning. `delay` explains why the node waits for a station.
+    pub fn warning(self, warning: Warning, delay: impl FnOnce() -> Option<Delay>) {
         match warning {
             Warning::Dropped(failed) => {
                 let text = format_args!("a node was dropped without `close`: {failed}");
@@ -132,13 +175,15 @@ impl Log {
             }
             Warning::Stalled(Refusal::WrongClock, limit) => self.warn_of_keys("wrong_clock", limit),
             Warning::Stalled(_, limit) => {
-                let (cause, limit) = (
-                    unreachable().map(|it| it.to_string()),
-                    times::duration(limit),
-                );
+                let (delay, limit) = (delay(), times::duration(limit));
+                let subject = match delay {
+                    Some(Delay::Refused(_)) => Subject::Refusals,
+                    _ => Subject::Stations,
+                };
+                let cause = delay.map(|it| it.to_string());
                 let cause = cause.as_deref().unwrap_or("it is slow to answer");
                 let text = format_args!("waiting up to {limit} for a station ({cause})");
-                self.warn(Subject::Stations, text);
+                self.warn(subject, text);
             }
             Warning::Unanswered(count) => {
                 let text = format_args!(
@@ -148,9 +193,10 @@ impl Log {
                 self.warn(Subject::Publications, text);
             }
             Warning::Unfinished(count) => {
+                let cause = delay().map(|it| format!(" ({it})")).unwrap_or_default();
                 let text = format_args!(
                     "a node was dropped before a station had accepted {count} of its publications, \
-                     which may be lost; call `close` to wait for them"
+                     which may be lost; call `close` to wait for them{cause}"
                 );
                 self.warn(Subject::Publications, text);
             }

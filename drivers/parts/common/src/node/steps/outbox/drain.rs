@@ -24,7 +24,7 @@ use super::host::Host;
 use crate::NodeError;
 use crate::formats::parse::counted;
 use crate::node::steps::Subject;
-use crate::node::steps::wait::{self, Chosen, DrainLimit};
+use crate::node::steps::wait::{self, Chosen, Delay, DrainLimit};
 
 /// Another process may be the one that sends, so the store is read at least this often.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
@@ -61,7 +61,7 @@ enum Outlook {
     Blocked,
     /// This process has sent some, and awaits their answers.
     Sending,
-    /// They wait for keys, or another process sends them.
+    /// They wait for keys or for a retry after a transient refusal, or another process sends them.
     Waiting,
 }
 
@@ -116,13 +116,15 @@ impl Outbox {
         if let Some(error) = failure.map(NodeError::File).or_else(|| node.unreachable()) {
             return (Outlook::Blocked, Some(error.to_string()));
         }
+        let refusal = node.access(|client, _| client.last_refusal());
         // The stored cause may be that of another topic, or of an earlier run.
         let outlook = match drain.cause {
             _ if is_sending => Outlook::Sending,
-            Some(_) => Outlook::Blocked,
-            None => Outlook::Waiting,
+            Some(_) if refusal.is_none() => Outlook::Blocked,
+            _ => Outlook::Waiting,
         };
-        (outlook, drain.cause.clone())
+        let refusal = refusal.map(|it| Delay::Refused(it).to_string());
+        (outlook, refusal.or_else(|| drain.cause.clone()))
     }
 
     /// Updates the counts from the store. If that is locked, they stay as they were.

@@ -61,6 +61,7 @@ pub(super) struct Worker {
     stored_changed_at: Instant,
     /// The time of the last commit, unless the file was shrunk since.
     committed_at: Option<Instant>,
+    refusals_noted_at: Instant,
     failures: Throttle,
     /// Since when facts have waited without a link, and whether the log has the cause.
     outage: Option<(Instant, bool)>,
@@ -143,6 +144,7 @@ impl Worker {
             stored: 0,
             stored_changed_at: shared.clock.mono(),
             committed_at: None,
+            refusals_noted_at: shared.clock.mono(),
             failures: Throttle::default(),
             outage: None,
             has_tallies: false,
@@ -299,6 +301,10 @@ impl Worker {
             client.refresh_entropy();
             self.progress.update(client, now.mono);
             self.sender.drive(client, now, &self.waker);
+            if now.mono.saturating_since(self.refusals_noted_at) >= TICK {
+                self.refusals_noted_at = now.mono;
+                self.sender.note_refusals(client);
+            }
             let due = self.sender.poll_timeout();
             due.map_or(TICK, |due| due.saturating_since(now.mono).min(TICK))
         })
