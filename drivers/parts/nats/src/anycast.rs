@@ -102,7 +102,9 @@ pub(crate) async fn forward(link: &Link, subject: String, bytes: Bytes) -> Outco
 
 pub(crate) fn encode_unrouted(anycast: &Unrouted) -> Bytes {
     let (realm, publisher) = (anycast.realm.as_bytes(), anycast.publisher.as_bytes());
-    [realm, publisher, anycast.topic.as_bytes()].concat().into()
+    [&realm[..], publisher, anycast.topic.as_bytes()]
+        .concat()
+        .into()
 }
 
 pub(crate) fn decode_unrouted(message: &[u8]) -> Option<Unrouted> {
