@@ -6,7 +6,7 @@ mod up;
 
 use tidings::RealmId;
 
-use crate::daily_use::site::{Process, Site};
+use crate::daily_use::site::{Process, Site, is_available};
 
 const ASKS: &str = "a new log needs an age";
 const WARNS: &str = "has no log and no age";
@@ -86,6 +86,7 @@ fn a_station_recreates_a_lost_log_with_a_warning() {
     for (flags, loss) in [
         ("--data a --key key --keep b=1d", format!("rm a/{log}")),
         ("--data b", format!("rm b/{log:.8}*")),
+        ("--data d --key key", "rm -r d".into()),
         (
             "--data c --key key",
             format!("$T data backup c copy && rm -r c && mv copy c && rm c/{log}*"),
@@ -96,6 +97,18 @@ fn a_station_recreates_a_lost_log_with_a_warning() {
         let log = keeps(station(&site, &format!("{flags} --keep demo")), "for 1d");
         assert!(log.contains(WARNS), "{loss}: {log}");
     }
+}
+
+#[test]
+fn a_station_starts_with_its_key_in_a_read_only_folder() {
+    if !is_available("unshare -rm true") {
+        return;
+    }
+    let site = Site::new();
+    run(&site, "mkdir keys && $T keygen keys/key");
+    let line = "$T station --listen tcp://127.0.0.1:0 --key keys/key --data data --keep demo=1d";
+    let mounted = format!("unshare -rm sh -c 'mount --bind -o ro keys keys && exec {line}'");
+    assert!(log_of(site.shell(&mounted)).contains("cannot use"));
 }
 
 #[test]

@@ -18,6 +18,8 @@ impl Backup {
     fn take(pipeline: &Pipeline) -> Self {
         let files = fs::read_dir(pipeline.folder.join("data0")).unwrap();
         let paths = files.map(|file| file.unwrap().path());
+        // With this file, a restored log would give a gap whether or not it is damaged.
+        let paths = paths.filter(|path| path.extension() != Some("running".as_ref()));
         let read = |path| (PathBuf::clone(&path), fs::read(path).unwrap());
         Self(paths.map(read).collect())
     }

@@ -122,9 +122,13 @@ fn a_realm_with_a_rule_or_entries_keeps_a_name_that_reads_as_an_age() {
 #[test]
 fn a_folder_that_has_lost_its_data_starts_without_a_flag() {
     let site = Site::new();
-    log_of(up(&site, "--keep 30d"));
-    run(&site, "rm -r team/data");
-    keeps(up(&site, "--keep demo"), "for 30d");
+    // A folder of 0.2.0 has no list of its logs, and gives the gap too.
+    let running = up(&site, "--keep 30d").awaits("is ready");
+    run(&site, "$T invite team alice");
+    log_of(running);
+    run(&site, "rm -r team/data team/station.key.logs");
+    let restarted = up(&site, "--keep demo").awaits("log_lost_entries");
+    assert!(keeps(restarted, "for 30d").contains("has no records"));
     run(&site, "rm -r team/data");
     set_keep(&site, "team/station.toml", "\"demo\"");
     assert!(keeps(up(&site, ""), "for 1d").contains(WARNS));

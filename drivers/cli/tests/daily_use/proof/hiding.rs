@@ -81,6 +81,8 @@ pub(super) fn forge(data: &Path, entries: Vec<Entry>) {
     for suffix in ["", "-wal", "-shm"] {
         fs::remove_file(data.join(format!("{realm}.sqlite{suffix}"))).ok();
     }
+    // A dishonest operator also removes the evidence of the earlier log.
+    fs::remove_file(data.with_file_name("station.key.logs")).ok();
     let renumbered = (1..)
         .zip(entries)
         .map(|(number, it)| (Entry { number, ..it }, None));
@@ -212,6 +214,7 @@ fn each_deletion_from_the_logs_of_a_mesh_fails_a_replay_at_the_other_station() {
     for (deletion, cause) in LOSSES {
         delete(&site.folder.join("a"), &log, deletion);
         fs::remove_dir_all(site.folder.join("b")).unwrap();
+        fs::remove_file(site.folder.join("b.key.logs")).unwrap();
         let [_a, b] = mesh(&site, &peer);
         replay(&site, &b.1).exits(1).logged(cause).logged("gaps 0,");
     }

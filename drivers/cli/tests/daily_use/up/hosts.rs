@@ -3,6 +3,7 @@
 //! `TIDINGS_HOST_FAULTS=6` kills each host in turn, and then freezes each.
 
 mod interruptions;
+mod leaders;
 mod limits;
 mod moves;
 mod refusals;

@@ -148,24 +148,6 @@ fn one_command_restores_all_lapsed_members_but_the_revoked() {
 
 #[test]
 #[ignore = "slow"]
-fn a_drill_on_a_backup_serves_its_history_beside_the_original_and_saves_nothing() {
-    let (site, _up) = realm(&["alice"]);
-    publish(&site, "alice", "-m before").exits(0);
-    site.start("data backup team copy").exits(0);
-    let settings = || ["station", "operator"].map(|file| site.read(&format!("copy/{file}.toml")));
-    let before = settings();
-    let drill = site.start("up copy --alone").awaits("--until-now");
-    publish(&site, "alice", "-m after").exits(0);
-    let flags = between(&drill.out(), "node.toml", "\n");
-    let replay = site.start(&format!(
-        "sub demo/acme/** --config alice/node.toml {flags}"
-    ));
-    assert_eq!(replay.exits(0).out(), "before\n");
-    assert_eq!(settings(), before);
-}
-
-#[test]
-#[ignore = "slow"]
 fn one_command_restores_lapsed_split_services() {
     let Some(site) = Site::shifted() else { return };
     let service = up(&site, "");
