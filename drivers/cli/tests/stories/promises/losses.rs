@@ -107,11 +107,11 @@ fn a_drill_serves_the_backup_and_leaves_the_realm_alone(cell: &mut Cell) -> Outc
 fn a_drain_of_each_station_loses_nothing(cell: &mut Cell) -> Outcome {
     let (mut realm, witness) = in_use(cell)?;
     let (shell, count) = (realm.shell, 100 * (realm.serving().len() as u64 + 1));
-    let line = "tidings sub demo/acme/flow --config reader/node.toml --from invited --since start";
-    let reader = shell.spawn("reader", &format!("{line} --count {count} >read"));
+    let line = "tidings sub demo/acme/flow --config reader/node.toml --from members";
+    let reader = shell.start("reader", &format!("{line} --count {count}"), "carried by")?;
     let line = "tidings pub demo/acme/flow --config writer/node.toml --wait 100s";
     let (mut writer, mut sent) = (shell.spawn("writer", line).feed(numbers(0, 50)), 50);
-    eventually(|| shell.must("grep -q 49 read"))?;
+    let reader = reader.awaits("\n49\n");
     for host in realm.serving() {
         writer = writer.feed(numbers(sent, sent + 100));
         sent += 100;
@@ -119,8 +119,9 @@ fn a_drain_of_each_station_loses_nothing(cell: &mut Cell) -> Outcome {
         realm.start(host)?;
     }
     writer.feed(numbers(sent, count)).exits(0);
-    shell.join("reader", reader)?;
-    assert_eq!(shell.read("read"), numbers(0, count));
+    let reader = reader.exits(0);
+    assert_eq!(reader.out(), numbers(0, count));
+    assert!(!reader.err().contains("refused"), "{}", reader.err());
     witness.check_whole(&mut realm)
 }
 

@@ -20,24 +20,6 @@ pub(super) fn up(site: &Site, line: &str) -> Process {
     site.start(&format!("up {line}")).awaits("Ctrl-C stops it")
 }
 
-#[test]
-#[ignore = "slow"]
-fn a_restart_only_delays_a_running_publisher_and_its_reader() {
-    let Some(nats) = Nats::start("") else { return };
-    let mut hosts = Hosts::start(Site::new(), &[nats.url()]);
-    hosts.invite("team alice");
-    let line = "sub demo/acme/news --config alice/node.toml --from members --count 300";
-    let reader = hosts.site.start(line).awaits("carried by");
-    let writer = publish(&hosts.site, "alice", "--rate 60 --wait 60s").feed(numbers(0, 300));
-    let reader = reader.awaits("\n20\n");
-    hosts.ups[0].take().unwrap().stops("-TERM", 0);
-    hosts.restart(0);
-    writer.exits(0);
-    let reader = reader.exits(0);
-    assert_eq!(reader.out(), numbers(0, 300));
-    assert!(!reader.err().contains("refused"), "{}", reader.err());
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_flag_of_this_run_narrows_the_limits_of_a_stream() {
     let Some(nats) = Nats::start("") else { return };
