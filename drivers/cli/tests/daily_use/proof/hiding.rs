@@ -83,6 +83,7 @@ pub(super) fn forge(data: &Path, entries: Vec<Entry>) {
     }
     // A dishonest operator also removes the evidence of the earlier log.
     fs::remove_file(data.with_file_name("station.key.logs")).ok();
+    fs::remove_file(data.join(format!("{realm}.running"))).ok();
     let renumbered = (1..)
         .zip(entries)
         .map(|(number, it)| (Entry { number, ..it }, None));
