@@ -50,6 +50,7 @@ async fn follow_once(
         match demand.pace(consumer.next(STUCK)).await? {
             Some(entry) => {
                 *head = Some(entry.sequence);
+                stream.count(entry.bytes.len());
                 let event = Event::Next { realm, entry };
                 station.with(|station, now| station.handle_backbone(now, event));
             }
@@ -71,7 +72,7 @@ pub(crate) async fn append(
     bytes: Bytes,
 ) -> Event {
     let (len, appended) = (bytes.len(), |stored| Event::Appended { realm, stored });
-    let Err(fault) = stream.append(bytes).await else {
+    let Err(fault) = stream.append_if_room(bytes).await else {
         return appended(true);
     };
     if let Some(max_entry) = stream.exceeded_limit(len, &fault).await {

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
 use std::time::Duration;
 
 use async_nats::jetstream::ErrorCode;
@@ -53,6 +53,8 @@ pub(crate) struct Stream {
     consumers: Arc<consumer::Shared>,
     /// The last number in the latest state, or 0 once the follower has taken it.
     noted_end: Arc<AtomicU64>,
+    /// The [`size::unchecked_room`] of the latest state, less the entries since then.
+    unchecked_room: Arc<AtomicI64>,
     /// Whether the latest state had too few replicas.
     lacks_replicas: Arc<AtomicBool>,
     /// Whether the stream was ever found, so that its absence means a deletion.
@@ -69,6 +71,7 @@ impl Stream {
             warnings: Arc::default(),
             consumers: Arc::default(),
             noted_end: Arc::default(),
+            unchecked_room: Arc::default(),
             lacks_replicas: Arc::default(),
             was_found: Arc::default(),
         }
@@ -126,9 +129,11 @@ impl Stream {
         }
     }
 
-    /// Notes where the stream ends, and warns if it has newly come to lack replicas.
+    /// Notes the stream's end and its room, and warns if it has newly come to lack replicas.
     pub(crate) fn note(&self, info: &Info) {
         self.noted_end.store(info.state.last_sequence, Relaxed);
+        self.unchecked_room
+            .store(size::unchecked_room(info), Relaxed);
         let lacks_replicas = self.wanted.lacks_replicas(info);
         if !self.lacks_replicas.swap(lacks_replicas, Relaxed) && lacks_replicas {
             tracing::warn!(stream = self.name(), "{ONE_REPLICA}");
@@ -257,6 +262,23 @@ impl Stream {
             }
             sleep(RETRY_PAUSE).await;
         }
+    }
+
+    /// Counts an entry of `len` bytes against the noted room, and returns whether some is left. An
+    /// entry that counts twice only brings a check forward.
+    pub(crate) fn count(&self, len: usize) -> bool {
+        let bytes = MESSAGE_OVERHEAD.saturating_add_unsigned(len as u64);
+        self.unchecked_room.fetch_sub(bytes, Relaxed) > bytes
+    }
+
+    /// Like `append`, but leaves the last bytes of a refusing stream free.
+    pub(crate) async fn append_if_room(&self, bytes: Bytes) -> Attempt<()> {
+        if !self.count(bytes.len())
+            && let Some(refusal) = size::refusal(&self.info().await?, bytes.len())
+        {
+            return Err(refusal);
+        }
+        self.append(bytes).await
     }
 
     /// Tries once to append a message.

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use async_nats::jetstream::stream::{Info, State};
+use async_nats::jetstream::stream::Info;
 use tidings::backbone::Event;
 use tidings::internal::backbone::{LogState, handle_log_state};
 use tidings::{RealmId, WallMs};
@@ -25,7 +25,7 @@ pub(crate) struct Watcher {
     station: StationHandle,
     realm: RealmId,
     stream: Stream,
-    before: Option<State>,
+    before: Option<Info>,
     evicted: u64,
     /// When NATS stored the oldest message, and its original time if it was uploaded.
     oldest: Option<(WallMs, Option<WallMs>)>,
@@ -78,7 +78,7 @@ impl Watcher {
             self.stream.max_message(&info),
             state.allows_rare_heartbeats(),
         );
-        let before = self.before.replace(info.state.clone());
+        let before = self.before.replace(info.clone());
         let evicted = before.map_or(0, |before| {
             size::evicted(&before, &info, max_message, is_rare)
         });

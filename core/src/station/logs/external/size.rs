@@ -7,6 +7,9 @@
 //!
 //! A station cannot see what the others are about to append. Each therefore lets only a small part
 //! of the size wait for the store, so that together they take little of the reserve.
+//!
+//! Publications leave a *margin* at the end of the size. The driver may use half of it for empty
+//! entries, and leaves the rest, because a store can misjudge what fits into its last bytes.
 
 use alloc::collections::VecDeque;
 
@@ -18,6 +21,8 @@ use crate::store::Retention;
 /// The least and the most that the store counts for an entry besides its bytes.
 const MIN_OVERHEAD: u64 = 100;
 const MAX_OVERHEAD: u64 = 256;
+/// The margin is the size divided by this.
+const MARGIN_DIVISOR: u64 = 128;
 /// Further entries are merged into the last record, which can only overstate the size.
 const MAX_RECORDS: usize = 4096;
 
@@ -89,11 +94,19 @@ impl Size {
     }
 
     fn room(&self) -> Room {
-        (self.retention).map_or(Room::ForAll, |limits| limits.room_at(self.bytes))
+        match self.retention {
+            Some(limits) if limits.is_full_at(self.bytes) => limits.room_at(self.with_margin()),
+            _ => Room::ForAll,
+        }
     }
 
     fn fits(&self, length: u64) -> bool {
-        let needed = self.bytes.saturating_add(length + MAX_OVERHEAD);
+        let needed = self.with_margin().saturating_add(length + MAX_OVERHEAD);
         self.retention.is_none_or(|limits| needed <= limits.bytes)
+    }
+
+    fn with_margin(&self) -> u64 {
+        let size = self.retention.map_or(0, |limits| limits.bytes);
+        self.bytes.saturating_add(size / MARGIN_DIVISOR)
     }
 }
