@@ -25,12 +25,14 @@ use crate::{policy, state};
 pub struct LogDownload {
     /// Its entries.
     pub entries: Download,
-    /// Its limits.
+    /// Its limits. Those of a sealed stream are from before the seal, if it has recorded them.
     pub retention: Retention,
     /// Whether it refuses publications when it is full, once a station keeps its realm.
     pub refuses_if_kept: bool,
     /// Whether the operator has sealed it in NATS, so that it can never get another entry.
     pub is_sealed: bool,
+    /// Whether the seal has erased its age and its policy, and it has no record of them.
+    pub has_lost_limits: bool,
     /// Its identity.
     pub bookmark: Bookmark,
     /// If its newest messages are unreadable, the time of the last one.
@@ -45,13 +47,18 @@ impl Streams {
     pub async fn download_log(&self, realm: RealmId) -> Result<LogDownload, TransferError> {
         let stream = self.log(realm);
         let failed = TransferError::at(&stream);
-        let info = inspect(&stream).await.and_then(readable).map_err(&failed)?;
+        let mut info = inspect(&stream).await.and_then(readable).map_err(&failed)?;
+        let mut has_lost_limits = info.config.sealed;
+        if has_lost_limits && let Some(config) = policy::before_seal(&info) {
+            (info.config, has_lost_limits) = (config, false);
+        }
         let entries = Download::begin(stream, &info).await.map_err(failed)?;
         let extent = state::extent(&info.state);
         Ok(LogDownload {
             retention: state::retention(&info.config),
             refuses_if_kept: policy::refuses_if_kept(&info),
             is_sealed: info.config.sealed,
+            has_lost_limits,
             bookmark: Bookmark::at_end_of(&info),
             damaged_until: (entries.end.max(extent.removed) < extent.last)
                 .then_some(extent.last_at),

@@ -19,7 +19,7 @@
 //!
 //! Streams use file storage and the retention policy `limits`. The discard policy is `new` for a
 //! kept realm, and otherwise `old`. A log whose policy is settled has a `max_msgs`, by default
-//! 10^12 (see `policy.rs`).
+//! a little over 10^12 (see `policy.rs`).
 //!
 //! Stations keep an operator's changes to a log's limits, unless `keep`, `keep_bytes` or
 //! `keep_full` replace them. They refuse a record stream that could discard a revocation: one in
@@ -412,6 +412,12 @@ impl Wanted {
                 "has an unfinished upload; wait for it, or run tidings data upload again".into(),
             );
         }
+        if found.sealed {
+            return Some(
+                "is sealed, so it takes no more messages; start on a backup of it, or choose another backbone name"
+                    .into(),
+            );
+        }
         let known = Description::of(found).filter(|known| self.is_log() || known.upload.is_none());
         let has_batches = known.map(|known| known.batch_signatures);
         if has_batches != Some(usual.batch_signatures) {
@@ -429,7 +435,6 @@ impl Wanted {
         if found.subjects != self.config.subjects
             || found.retention != RetentionPolicy::Limits
             || found.no_ack
-            || found.sealed
         {
             return Some(
                 "was changed; restore its subject, retention policy and acknowledgements, or choose another backbone name"

@@ -5,15 +5,29 @@
 //! show such a choice, because release 0.1.9 and realms without history have it by default. NATS
 //! 2.9 has no metadata for a stream, and stations refuse an unknown description. So a stream
 //! *states* its policy by having a limit on its messages, which is too high ever to apply.
+//!
+//! Sealing a stream erases its age and its discard policy, but not that limit. So the limit also
+//! *records* both, and a backup of a sealed stream reads them there:
+//!
+//! ```text
+//! max_msgs = 10^12 + 2 × the age in seconds + ( 1 if the stream evicts )
+//! ```
+
+use std::time::Duration;
 
 use async_nats::jetstream::stream::{Config, DiscardPolicy, Info};
 use serde_json::{Value, json};
 
-use crate::layout::{self, Wanted};
+use crate::layout::{self, MAX_AGE, Wanted};
 use crate::state;
 
-/// The `max_msgs` of a stream that states its policy.
+/// The `max_msgs` of a stream that states its policy, but records nothing, as up to release 0.2.0.
 pub(crate) const STATED: i64 = 1_000_000_000_000;
+/// A higher `max_msgs` is an operator's own.
+const MAX_RECORD: i64 = STATED + 2 * MAX_AGE.as_secs().cast_signed() + 1;
+
+/// How long NATS may take to remove an expired entry.
+const EXPIRY_DELAY: Duration = Duration::from_secs(10);
 
 const NOW_REFUSES: &str = "a kept realm's stream now refuses publications when it is full; to remove its oldest entries instead, set keep_full to evict";
 const STILL_EVICTS: &str = "a kept realm's stream is full already, so it goes on removing its oldest entries; to refuse new ones instead, raise keep_bytes and set keep_full to refuse";
@@ -52,6 +66,30 @@ pub(crate) fn fields(found: &Config, refuses: bool) -> Vec<(&'static str, Value)
     let mut fields = vec![("discard", json!(layout::discard(refuses)))];
     fields.extend((!is_stated(found)).then(|| ("max_msgs", json!(STATED))));
     fields
+}
+
+/// The `max_msgs` that records a stream's present age and policy, if it needs another one.
+pub(crate) fn new_record(config: &Config) -> Option<i64> {
+    let limits = state::retention(config);
+    let seconds = limits.age.min(MAX_AGE).as_millis().div_ceil(1000);
+    let record = STATED + 2 * i64::try_from(seconds).ok()? + i64::from(!limits.refuses_when_full);
+    let is_ours = (STATED..=MAX_RECORD).contains(&config.max_messages);
+    (is_ours && !config.sealed && record != config.max_messages).then_some(record)
+}
+
+/// The configuration of a sealed stream with the age and the policy that it has recorded.
+///
+/// The record is outdated if somebody has raised the age while no station ran. It must not remove
+/// history then, so it does not count if the entries span a longer time.
+pub(crate) fn before_seal(Info { config, state, .. }: &Info) -> Option<Config> {
+    let record = Some(config.max_messages).filter(|it| (STATED + 2..=MAX_RECORD).contains(it))?;
+    let max_age = Duration::from_secs(((record - STATED) / 2).unsigned_abs());
+    let span = (state.last_timestamp - state.first_timestamp).unsigned_abs();
+    (state.messages == 0 || span <= max_age + EXPIRY_DELAY).then(|| Config {
+        max_age,
+        discard: layout::discard(record % 2 == 0),
+        ..config.clone()
+    })
 }
 
 fn is_stated(config: &Config) -> bool {

@@ -35,6 +35,7 @@ pub(crate) async fn get(api: &Api, wanted: &Wanted) -> Attempt<Option<Info>> {
 async fn create(api: &Api, wanted: &Wanted) -> Attempt<Info> {
     // A lone server may have become a cluster since the station started.
     let mut config = wanted.to_create(api.link.client().server_info().cluster.is_some());
+    config.max_messages = policy::new_record(&config).unwrap_or(config.max_messages);
     loop {
         let subject = format!("STREAM.CREATE.{}", config.name);
         let fault = match api.request(subject, &json!(config)).await {
@@ -86,7 +87,7 @@ pub(crate) async fn apply_limits(api: &Api, wanted: &Wanted, found: Info) -> Att
         }
         changes.extend(age_fields(&found.config, age));
     }
-    match changes.is_empty() {
+    match changes.is_empty() && policy::new_record(&found.config).is_none() {
         true => Ok(found),
         false => update(api, name, &changes).await,
     }
@@ -100,7 +101,7 @@ pub(crate) fn age_fields(found: &Config, age: Duration) -> [(&'static str, Value
     [("max_age", nanos(age)), ("duplicate_window", nanos(window))]
 }
 
-/// Replaces some fields of a stream's configuration.
+/// Replaces some fields of a stream's configuration, and keeps its [record](policy) current.
 pub(crate) async fn update(api: &Api, name: &str, changes: &[(&str, Value)]) -> Attempt<Info> {
     // The typed configuration would drop the fields of newer servers.
     let info = api.request::<Value>(format!("STREAM.INFO.{name}"), &Value::Null);
@@ -109,6 +110,10 @@ pub(crate) async fn update(api: &Api, name: &str, changes: &[(&str, Value)]) -> 
         for (key, value) in changes {
             fields.insert((*key).to_owned(), value.clone());
         }
+    }
+    let changed = serde_json::from_value(config.clone()).ok();
+    if let Some(record) = changed.as_ref().and_then(policy::new_record) {
+        config["max_msgs"] = json!(record);
     }
     api.request(format!("STREAM.UPDATE.{name}"), &config).await
 }

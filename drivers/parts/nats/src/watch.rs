@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use crate::layout::Description;
 use crate::loss::LossWatch;
 use crate::stream::Stream;
-use crate::{batches, size, state};
+use crate::{batches, policy, setup, size, state};
 
 /// A station appends a heartbeat after 4 s without an entry or a state.
 const INTERVAL: Duration = Duration::from_millis(2500);
@@ -55,6 +55,11 @@ impl Watcher {
             if self.stream.wanted().conflict(&info.config).is_none() {
                 if let Some(loss) = &mut loss {
                     loss.check(&self.stream, &info).await;
+                }
+                // An operator has changed the age or the policy. The next poll retries a failure.
+                if policy::new_record(&info.config).is_some() {
+                    let (api, name) = (self.stream.api(), self.stream.name());
+                    setup::update(api, name, &[]).await.ok();
                 }
                 self.report(info).await;
             }

@@ -149,6 +149,11 @@ async fn download_log(
         count(counts.holes),
         realm.to_string()
     ));
+    if stream.has_lost_limits {
+        log(
+            "warning: the seal has erased that stream's age and policy, so the copy keeps everything forever. start it with --keep REALM=AGE, and with --keep-full evict if it had that",
+        );
+    }
     Ok(stream.bookmark)
 }
 
