@@ -6,6 +6,8 @@
 mod download;
 mod keys;
 pub(crate) mod lacks;
+#[cfg(feature = "backbone")]
+mod later;
 #[cfg(not(feature = "backbone"))]
 mod no_backbone;
 mod progress;
@@ -85,7 +87,7 @@ pub(crate) struct UploadFlags {
     /// Upload a backup that was made while its backbone was away
     #[arg(long)]
     incomplete: bool,
-    /// Append the publications of another backup, after a gap
+    /// Append the publications of a later backup of the same realm, after a gap
     #[arg(long, value_name = "DIR", value_parser = parse::path_flag())]
     followed_by: Option<PathBuf>,
 }

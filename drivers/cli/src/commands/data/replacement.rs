@@ -218,7 +218,10 @@ impl Replacement {
 
 /// The name of a log's upload, and when its last entry was stored.
 fn name_and_end(store: &LogStore) -> (String, WallMs) {
+    (upload_name(&store.contents()), end_of(store))
+}
+
+pub(super) fn end_of(store: &LogStore) -> WallMs {
     let contents = store.contents();
-    let end = contents.wall_time(contents.extent.last_at);
-    (upload_name(&contents), end)
+    contents.wall_time(contents.extent.last_at)
 }

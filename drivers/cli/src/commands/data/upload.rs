@@ -16,17 +16,19 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use tempfile::TempDir;
 use tidings::record::Record;
 use tidings::store::Retention;
 use tidings::{KeyId, RealmId};
 use tidings_nats::Backbone;
 use tidings_nats::internal::{Settings, Streams, Upload};
 use tidings_store::data;
-use tidings_store::internal::logs::{log_file, realms_in, values_beyond_log};
+use tidings_store::internal::logs::{realms_in, values_beyond_log};
 use tidings_store::internal::{INCOMPLETE_BACKUP_FILE, RECORDS_FILE};
 use tidings_store::{LogStore, RecordStore, StateFile, StateFileError, StateFileLock};
 use tokio::time::sleep;
 
+use super::later::Later;
 use super::progress::show_progress;
 use super::replacement::{Replacement, Requested};
 use super::saves::{self, Saves};
@@ -103,15 +105,10 @@ async fn upload(
     }
     let _lock = is_writable.then(|| lock(folder)).transpose()?;
     check_complete(folder.path(), flags.incomplete)?;
-    let mut data = find_data(folder.path(), settings)?;
-    let later = (flags.followed_by.as_deref()).map(|dir| find_later(dir, &data, settings));
+    let data = find_data(folder.path(), settings)?;
+    let later = (flags.followed_by.as_deref()).map(|dir| Later::find(dir, &data, settings));
     let later = later.transpose()?;
-    // A store must be writable to be opened, so those of a read-only backup are copied first.
-    let scratch = (!is_writable).then(tempfile::tempdir).transpose()?;
-    if let Some(copy) = scratch.as_ref().map(|scratch| scratch.path().join("data")) {
-        data::backup(&data, &copy, show_progress("copying"))?;
-        data = copy;
-    }
+    let (data, _scratch) = copy_unless(is_writable, data)?;
     let (stores, mut records) = open_stores(&data, settings)?;
     add_revocations(folder, &mut records);
     check_kept_values(&stores, settings, flags.drop_kept_values)?;
@@ -119,6 +116,9 @@ async fn upload(
         log("warning: the folder has no log of a kept realm, so only its records are uploaded");
     }
     let signers = signers(&stores, &records, settings);
+    if let Some(later) = &later {
+        later.check(&stores, &signers, settings)?;
+    }
     let realms = signers.keys().copied();
     let mut backbone = realms.fold(settings.backbone.build()?, Backbone::realm);
     if let Some(bytes) = flags.keep_bytes.or_else(|| settings.keep.bytes()) {
@@ -286,7 +286,7 @@ fn lock(folder: &Folder) -> Fallible<Option<StateFileLock>> {
     }
 }
 
-fn check_complete(dir: &Path, may_lack: bool) -> Fallible<()> {
+pub(super) fn check_complete(dir: &Path, may_lack: bool) -> Fallible<()> {
     if dir.join(INCOMPLETE_BACKUP_FILE).exists() {
         return Err("it is a backup that did not finish. name another".into());
     }
@@ -299,7 +299,7 @@ fn check_complete(dir: &Path, may_lack: bool) -> Fallible<()> {
     }
 }
 
-fn find_data(dir: &Path, settings: &StationPart) -> Fallible<PathBuf> {
+pub(super) fn find_data(dir: &Path, settings: &StationPart) -> Fallible<PathBuf> {
     let named = settings
         .admission
         .data
@@ -312,37 +312,19 @@ fn find_data(dir: &Path, settings: &StationPart) -> Fallible<PathBuf> {
     ))?)
 }
 
-/// The backup that `--followed-by` names.
-struct Later {
+/// Returns a data folder whose stores can be opened, which needs write access. That is a temporary
+/// copy, unless `data` is writable.
+pub(super) fn copy_unless(
+    is_writable: bool,
     data: PathBuf,
-    realms: BTreeSet<RealmId>,
-}
-
-/// Refuses a later backup with a realm that the data folder `first` lacks. The upload appends only
-/// to the logs of `first`, so it would leave that realm behind.
-fn find_later(dir: &Path, first: &Path, settings: &StationPart) -> Fallible<Later> {
-    let found = check_complete(dir, false).and_then(|()| find_data(dir, settings));
-    let data = found.map_err(|why| format!("--followed-by {}: {why}", dir.display()))?;
-    if data.canonicalize()? == first.canonicalize()? {
-        let dir = dir.display();
-        return Err(
-            format!("--followed-by {dir} is the folder to upload. name a later backup").into(),
-        );
+) -> Fallible<(PathBuf, Option<TempDir>)> {
+    if is_writable {
+        return Ok((data, None));
     }
-    let realms = realms_in(&data);
-    let lacking = realms.difference(&realms_in(first)).next().copied();
-    let Some(realm) = lacking else {
-        return Ok(Later { data, realms });
-    };
-    // A log has only its realm's id, but the later backup's own settings may have the name.
-    let own = Config::load_or_default(Some(&Folder::new(dir.to_owned()).station_file())).ok();
-    Err(format!(
-        "only --followed-by {} has a log of realm {}. move {}* into a new folder, and upload that separately",
-        dir.display(),
-        label(realm, own.as_ref().map_or(settings, |own| &own.station)),
-        log_file(&data, realm).display(),
-    )
-    .into())
+    let scratch = tempfile::tempdir()?;
+    let copy = scratch.path().join("data");
+    data::backup(&data, &copy, show_progress("copying"))?;
+    Ok((copy, Some(scratch)))
 }
 
 /// Opens the logs of the data folder, and reads its records.
@@ -418,7 +400,7 @@ fn kept_name(realm: RealmId, settings: &StationPart) -> Option<&str> {
     names.find(|name| RealmId::of_name(name) == realm)
 }
 
-fn label(realm: RealmId, settings: &StationPart) -> String {
+pub(super) fn label(realm: RealmId, settings: &StationPart) -> String {
     match kept_name(realm, settings) {
         Some(name) => format!("{name:?}"),
         None => format!("{:.16}", realm.to_string()),
