@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use tidings::backbone::Entry;
 use tidings::internal::backbone::{Piece, StreamWriter};
 use tidings::record::Record;
+use tidings::store::Retention;
 use tidings::{RealmId, RunId, WallMs};
 
 use crate::api::{Api, retry};
@@ -31,6 +32,8 @@ const WINDOW: usize = 512;
 const STORED_OVERHEAD: usize = 30;
 /// Room for the markers and the heartbeat that an upload adds to its logs.
 const SPARE_BYTES: u64 = 4096;
+/// What the heartbeats of an idle stream add to it.
+const IDLE_BYTES_PER_SECOND: u64 = 3;
 const TOO_SMALL: &str = "the history does not fit, and it needs more room in NATS than in a log; \
     raise --keep-bytes, or give JetStream more storage";
 
@@ -46,6 +49,7 @@ impl Streams {
             max_message,
             overhead: STORED_OVERHEAD + subject.len(),
             longest: 0,
+            times: None,
             bytes: SPARE_BYTES,
         }
     }
@@ -91,6 +95,8 @@ pub struct Size {
     /// What the stream counts for each message besides its payload.
     overhead: usize,
     longest: usize,
+    /// The original times of the first and the last entry.
+    times: Option<(WallMs, WallMs)>,
     bytes: u64,
 }
 
@@ -100,6 +106,8 @@ impl Size {
         for entry in self.writer.write(pieces) {
             let length = DATE_BYTES + entry.bytes.len();
             self.longest = self.longest.max(length);
+            let first = self.times.map_or(entry.stored_at, |(first, _)| first);
+            self.times = Some((first, entry.stored_at));
             self.bytes += (self.overhead + length) as u64;
         }
     }
@@ -111,6 +119,31 @@ impl Size {
     /// Whether the history has batch signatures, so that its stations must allow them.
     pub fn has_batches(&self) -> bool {
         self.writer.has_batches()
+    }
+
+    /// A size that is enough, if a stream with these `limits` may refuse publications before the
+    /// history expires.
+    ///
+    /// NATS counts the age of all entries from the upload, so nothing leaves the stream for one
+    /// whole age. Publications are assumed to go on at the history's rate. A history of less than
+    /// an eighth of the age shows no rate, and is assumed to come once more.
+    pub fn needed_with(&self, limits: Retention) -> Option<u64> {
+        let (first, last) = self.times?;
+        let (age, span) = (
+            limits.age.as_millis(),
+            u128::from(last.since(first).unsigned_abs()),
+        );
+        if !limits.refuses_when_full || limits.age >= MAX_AGE {
+            return None;
+        }
+        let growth = match (age / 8 + 1..age).contains(&span) {
+            true => u64::try_from(u128::from(self.bytes) * age / span).ok()?,
+            false => self.bytes,
+        };
+        let peak = self.bytes + growth;
+        // A stream is full at seven eighths, so a quarter more leaves some slack.
+        let with_heartbeats = peak + limits.age.as_secs() * IDLE_BYTES_PER_SECOND;
+        limits.is_full_at(peak).then_some(with_heartbeats / 4 * 5)
     }
 
     /// Checks that the history fits a stream whose size is `limit`.

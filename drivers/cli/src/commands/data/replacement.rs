@@ -210,6 +210,11 @@ impl Replacement {
         self.settings
     }
 
+    /// A size that is enough, if the realm may become full because the upload restarts all ages.
+    pub(super) fn needed_size(&self) -> Option<u64> {
+        self.size.needed_with(self.settings.limits)
+    }
+
     /// Whether the replaced stream directly followed the log, and never had a publication.
     pub(super) fn was_unused(&self) -> bool {
         self.target == Target::Unused

@@ -193,6 +193,12 @@ async fn replace(
             label(plan.realm(), settings),
             how_long(plan.settings().limits.age),
         ));
+        if let Some(bytes) = plan.needed_size() {
+            log(format_args!(
+                "warning: NATS counts their age from now, so the realm may be full before any of them expires. to avoid that, start with --keep-bytes {}MiB",
+                bytes.div_ceil(1 << 20)
+            ));
+        }
     }
     log(format_args!(
         "uploaded {} records",
