@@ -19,7 +19,7 @@ mod realm;
 mod reload;
 mod revocations;
 mod routing;
-mod settings;
+pub(crate) mod settings;
 mod streams;
 mod terms;
 mod tls;

@@ -156,6 +156,17 @@ fn the_advice_after_the_recipe_for_a_refusal_keeps_a_revoked_member_out() {
 
     let site = &hosts.site;
     site.start("data backup team now").exits(0);
+    site.start("data upload now --followed-by good --backbone-name second")
+        .exits(2)
+        .logged("swap the two");
+    let (other, _service) = realm(&["mallory"]);
+    publish(&other, "mallory", "-m foreign").exits(0);
+    other.start("data backup team copy").exits(0);
+    let foreign = other.folder.join("copy");
+    let flags = format!("--followed-by {} --backbone-name second", foreign.display());
+    site.start(&format!("data upload good {flags}"))
+        .exits(2)
+        .logged("another key");
     let upload = site.start("data upload good --followed-by now --backbone-name second");
     let log = upload.exits(0).logged("up good. a backup readmits").err();
     let (_, advice) = log.split_once(" up DIR").unwrap();

@@ -4,6 +4,7 @@ use super::Hosts;
 use super::moves::{replay, up};
 use super::uploads;
 use crate::backbone::nats::{Nats, log_stream, shell};
+use crate::backbone::settings::fails_at;
 use crate::common::{numbers, wait_until};
 use crate::daily_use::monitoring::{between, monitored_at, request};
 use crate::daily_use::site::{Site, is_available};
@@ -118,7 +119,8 @@ fn a_running_host_reports_a_lost_stream_and_the_restore_keeps_what_came_since() 
 async fn a_station_on_a_download_gives_a_gap_unless_the_stream_was_sealed() {
     let Some(nats) = Nats::start("") else { return };
     let mut site = Site::new();
-    site.station = nats.station(&["--keep=demo=1d"]);
+    nats.station(&["--keep=demo=2d"]);
+    site.station = nats.station(&["--keep=demo=1d", "--keep-full=evict"]);
     site.publish("", numbers(0, 5)).exits(0);
     site.shell("mkdir host").exits(0);
     let backbone = format!("--backbone {} --backbone-realm demo", nats.url());
@@ -130,9 +132,13 @@ async fn a_station_on_a_download_gives_a_gap_unless_the_stream_was_sealed() {
     site.start(&format!("data backup host moved {backbone}"))
         .exits(0);
 
+    fails_at(&nats.url(), &[], "is sealed");
+
     for (folder, lines, code) in [("backup", 5, 1), ("moved", 10, 0)] {
-        let _station;
-        (site, _station, _) = monitored_at(site, &format!("--data {folder}/data --keep demo"));
+        let station;
+        (site, station, _) = monitored_at(site, &format!("--data {folder}/data --keep demo"));
+        let log = station.err();
+        assert!(log.contains("for 1d") && !log.contains("7/8"), "{log}");
         let read = uploads::replay(&site, &site.station.address, "start").exits(code);
         assert_eq!(read.out(), numbers(0, lines));
         assert_eq!(read.err().contains("restored"), code == 1, "{}", read.err());
@@ -170,17 +176,23 @@ fn a_backup_gives_its_gap_even_if_it_has_started_on_a_backbone_before_its_upload
 }
 
 #[test]
-fn a_read_only_backup_is_uploaded() {
+fn read_only_backups_are_uploaded() {
     let Some(nats) = Nats::start("").filter(|_| is_available("unshare -rm true")) else {
         return;
     };
     let (site, service) = realm(&["alice"]);
     publish(&site, "alice", "-m hello").exits(0);
+    site.shell("mkdir ro").exits(0);
+    site.start("data backup team ro/a").exits(0);
+    publish(&site, "alice", "-m again").exits(0);
     service.stops("-TERM", 0);
-    site.start("data backup team copy").exits(0);
-    let line = format!("$T data upload copy --backbone {}", nats.url());
-    let read_only = format!("unshare -rm sh -c 'mount --bind -o ro copy copy && {line}'");
-    site.shell(&read_only).exits(0).logged("uploaded 1 pub");
+    site.start("data backup team ro/b").exits(0);
+    let line = format!(
+        "$T data upload ro/a --followed-by ro/b --backbone {}",
+        nats.url()
+    );
+    let read_only = format!("unshare -rm sh -c 'mount --bind -o ro ro ro && {line}'");
+    site.shell(&read_only).exits(0).logged("uploaded 2 pub");
 }
 
 #[test]

@@ -63,6 +63,19 @@ fn a_history_that_does_not_fit_is_refused_and_its_removed_start_stays_a_gap() {
 
 #[test]
 #[ignore = "slow"]
+fn an_upload_warns_unless_the_history_leaves_room_for_one_more_age() {
+    let Some(nats) = Nats::start("") else { return };
+    let lines = String::from_iter((0..100).map(|number| format!("{number:060000}\n")));
+    let site = stopped_station(&lines, &["--keep-bytes=10MB"]);
+    upload(&site, &nats, "")
+        .exits(0)
+        .logged("--keep-bytes 17MiB");
+    let roomy = upload(&site, &nats, "--backbone-name roomy --keep-bytes 17MiB");
+    assert!(!roomy.exits(0).err().contains("--keep-bytes"));
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_cut_log_survives_a_crash_of_the_whole_cluster() {
     let Some(mut cluster) = Nats::cluster() else {
         return;
@@ -123,7 +136,7 @@ fn an_upload_that_keeps_later_publications_loses_none_if_it_is_killed() {
     let (mut span, mut saves_left) = (None, 0);
     for round in 0..=10 {
         let name = format!("--backbone-name=round-{round}");
-        site.station = nats.station(&["--keep=demo=1d", &name]);
+        site.station = nats.station(&["--keep=demo=1d", "--keep-bytes=256MiB", &name]);
         site.publish("", &all[old.len()..]).exits(0);
         site.station = Station::start(&[]);
         if let Some(span) = span {
