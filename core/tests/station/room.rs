@@ -29,9 +29,13 @@ struct Site {
 impl Site {
     /// The log has 8 MiB left before it is full.
     fn new(is_backbone: bool, age: Duration) -> Self {
+        Self::of_size(is_backbone, age, Retention::default().bytes)
+    }
+
+    fn of_size(is_backbone: bool, age: Duration, bytes: u64) -> Self {
         let (mut net, mut state) = (Net::new(1), LogState::default());
-        state.retention.age = age;
-        state.extent.bytes = Retention::default().bytes / 8 * 7 - (8 << 20);
+        (state.retention.age, state.retention.bytes) = (age, bytes);
+        state.extent.bytes = bytes / 8 * 7 - (8 << 20);
         state.extent.oldest_at = Some(net.now().wall);
         let config = StationConfig::new(signer(100));
         let log = if is_backbone {
@@ -168,7 +172,7 @@ fn a_full_backbone_gets_few_heartbeats_until_its_oldest_entry_is_about_to_expire
 #[test]
 fn the_ration_is_an_eighth_of_the_room_that_is_left_and_counts_the_fact_itself() {
     for is_backbone in [false, true] {
-        let mut site = Site::new(is_backbone, Duration::MAX);
+        let mut site = Site::of_size(is_backbone, Duration::MAX, 64 << 20);
         site.state.extent.bytes = site.state.retention.bytes - 4_000_000;
         site.run(30, secs(2));
         assert!(site.send(SHOP, 200));
