@@ -3,7 +3,7 @@
 //!
 //! A station that has lost a log must still restart unattended. If there is a sign of the earlier
 //! log, the new one therefore gets the default age, with a warning. This file also removes the
-//! empty logs that an age in the place of a realm's name has created.
+//! empty logs that a mistyped name, or an age in the place of a name, has created.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -32,10 +32,16 @@ pub(crate) fn check_folder(
     let Some(data) = &settings.admission.data else {
         return Ok(());
     };
-    check_all_are_kept(data, &settings.keep)?;
+    // Empty logs give way to the realms that this run keeps. A run that keeps none has more likely
+    // lost its flag than corrected a name.
+    let unkept = unkept(data, settings);
+    if settings.keep.realms().is_empty() || !unkept.iter().all(|it| is_unused(data, *it)) {
+        check_all_are_kept(data, &settings.keep)?;
+    }
     let mut absent = settings.keep.without_age();
     absent.retain(|name| !log_file(data, RealmId::of_name(name)).exists());
-    check(&absent, |name| was_kept(data, name) || has_lost(data, name))
+    check(&absent, |name| was_kept(data, name) || has_lost(data, name))?;
+    remove_unused(settings)
 }
 
 /// Decides about the realms that have neither a log nor an age.
@@ -87,10 +93,22 @@ pub(crate) fn remove_unused(settings: &StationPart) -> Result<(), Failure> {
     let Some(data) = &settings.admission.data else {
         return Ok(());
     };
+    for realm in unkept(data, settings) {
+        if is_unused(data, realm) {
+            remove(data, realm)?;
+            log(format_args!(
+                "removed {}, the empty log of a realm that this run does not keep",
+                log_file(data, realm).display()
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// The realms that have a log, but that the settings do not keep.
+fn unkept(data: &Path, settings: &StationPart) -> Vec<RealmId> {
     let kept = Vec::from_iter(settings.keep.realms().into_keys().map(RealmId::of_name));
-    let mut unused = realms_in(data);
-    unused.retain(|realm| !kept.contains(realm) && is_unused(data, *realm));
-    unused.into_iter().try_for_each(|realm| remove(data, realm))
+    Vec::from_iter(realms_in(data).into_iter().filter(|it| !kept.contains(it)))
 }
 
 /// Whether an existing log has never had an entry.
