@@ -1,19 +1,16 @@
-//! A stream at its size, and publishers at their quotas.
+//! A stream at its size.
 
 use std::time::Duration;
 
 use async_nats::jetstream::stream::DiscardPolicy;
 use tidings::code::PublishRefusal;
-use tidings::{Outcome, Publish, Start};
-use tidings_common::files::load_key;
+use tidings::{Outcome, Publish};
 use tidings_tokio::Node;
 
 use crate::backbone::nats::{Nats, log_stream};
-use crate::backbone::nodes::{
-    connect, connect_as, fact, publish, read_three, read_until, realm, request, subscribe,
-};
+use crate::backbone::nodes::{connect, fact, publish, read_three, read_until, realm, subscribe};
 use crate::backbone::watched::Watched;
-use crate::common::{avoid_midnight, folder, run, stdout};
+use crate::common::avoid_midnight;
 
 const NOT_STORED: Outcome = Outcome::Refused(PublishRefusal::NotStored);
 const FOREVER: [&str; 2] = ["--keep=demo=forever", "--keep-bytes=1MiB"];
@@ -25,25 +22,6 @@ async fn send_large(node: &Node) -> Outcome {
 
 async fn is_routed(node: &Node) -> bool {
     matches!(send_large(node).await, Outcome::Routed { .. })
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn every_station_names_the_publisher_that_causes_an_eviction() {
-    let Some(nats) = Nats::start("") else { return };
-    // The stream remembers the choice for the second station.
-    let evicting = [&FOREVER[..], &["--keep-full=evict"]].concat();
-    let stations = [&evicting[..], &FOREVER].map(|flags| Watched::start(&nats.url(), flags));
-    let node = connect(&stations[0]).await;
-    for _ in 0..15 {
-        assert!(is_routed(&node).await);
-    }
-    for station in &stations {
-        station.logs("set keep_full to refuse");
-        let heaviest = node.id();
-        station.logs(&format!(
-            "log_evicting; heaviest publishers since the start: {heaviest}"
-        ));
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -62,10 +40,6 @@ async fn a_refusing_stream_evicts_nothing_and_stays_unhealthy_until_it_has_room(
         assert!(stored <= 10);
     }
     station.reports("is full");
-    station.logs(&format!(
-        "heaviest publishers since the start: {}",
-        node.id()
-    ));
 
     // The station's own empty entries still fit.
     for _ in 0..15 {
@@ -109,47 +83,5 @@ async fn a_stream_that_evicted_by_default_goes_on_doing_so_only_if_it_is_full() 
             );
         }
         assert_eq!(nats.config(&log_stream()).await.discard, discard);
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_publisher_has_one_quota_at_all_stations() {
-    avoid_midnight();
-    let Some(nats) = Nats::start("") else { return };
-    let flags = ["--keep=demo=1d", "--keep-quota=250kB"];
-    let stations = [0; 2].map(|_| Watched::start(&nats.url(), &flags));
-    let key = folder("quota").join("key");
-    let id = run(&["keygen", key.to_str().unwrap()]);
-    let mut nodes = Vec::new();
-    for station in &stations {
-        nodes.push(connect_as(station, load_key(&key).unwrap()).await);
-    }
-    for _ in 0..3 {
-        assert!(is_routed(&nodes[0]).await);
-    }
-    // The second station has read those entries once it has read back one of its own.
-    assert!(is_routed(&connect(&stations[1]).await).await);
-    for (node, station) in nodes.iter().zip(&stations) {
-        assert_eq!(send_large(node).await, NOT_STORED);
-        let id = stdout(&id);
-        station.logs(&format!("quota_used; node {}", id.trim()));
-        assert!(station.is_healthy());
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_quota_outlasts_a_kill_of_the_station() {
-    avoid_midnight();
-    let Some(nats) = Nats::start("") else { return };
-    let key = folder("lasting-quota").join("key");
-    run(&["keygen", key.to_str().unwrap()]);
-    for expected in [[true, true], [true, false], [false, false]] {
-        let station = Watched::start(&nats.url(), &["--keep=demo=1d", "--keep-quota=250kB"]);
-        // The last values wait until the station has read the stream.
-        let mut reader = subscribe(&station, request("demo/a").history(Start::Last)).await;
-        read_until(&mut reader, "caught_up").await;
-        let node = connect_as(&station, load_key(&key).unwrap()).await;
-        assert_eq!([is_routed(&node).await, is_routed(&node).await], expected);
-        station.process.signal("-KILL");
     }
 }

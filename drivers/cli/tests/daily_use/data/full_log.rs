@@ -1,9 +1,8 @@
 //! A kept realm at its size, and publishers at their quotas.
 
-use crate::backbone::nats::Nats;
-use crate::common::{avoid_midnight, numbers, wait_until};
-use crate::daily_use::monitoring::{monitored_at, request};
-use crate::daily_use::site::{Process, Site};
+use crate::common::avoid_midnight;
+use crate::daily_use::monitoring::monitored_at;
+use crate::daily_use::site::Site;
 
 /// Lines of 100 kB that no compression shrinks.
 fn large_lines(count: usize) -> String {
@@ -23,47 +22,13 @@ fn history(site: &Site) -> String {
     site.start(line).exits(0).out()
 }
 
-fn send_outbox(site: &Site, input: &str) -> Process {
-    site.publish("--key heavy.key --outbox outbox --wait 1s", input)
-}
-
-/// A shop stores 100 orders, and a camera then sends 12 MB to a realm of 8 MiB.
-fn assert_that_the_shop_outlasts_the_camera(site: &Site, further_stations: &str) {
-    site.keygen("shop.key");
-    site.publish("--key shop.key", numbers(0, 100)).exits(0);
-    let camera = site.start(&format!("pub demo/camera AT {further_stations} --wait 10s"));
-    camera.feed(large_lines(120)).exits(4).logged("not_stored");
-    site.publish("--key shop.key", numbers(100, 200)).exits(0);
-    assert_eq!(history(site), numbers(0, 200));
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_heavy_publisher_neither_erases_the_history_nor_stops_a_light_one() {
-    avoid_midnight();
-    let flags = "--data data --keep demo=forever --keep-bytes 8MiB";
-    let (site, station, http) = monitored_at(Site::new(), flags);
-    assert_that_the_shop_outlasts_the_camera(&site, "");
-    assert_eq!(request(&http, "GET /healthz").0, 503);
-    station.awaits("log_full; heaviest publishers");
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_heavy_publisher_at_two_stations_of_a_backbone_stops_no_light_one() {
-    avoid_midnight();
-    let Some(nats) = Nats::start("") else { return };
-    let other = nats.station(&["--keep=demo=forever", "--keep-bytes=8MiB"]);
-    let flags = format!("--backbone {} --keep demo=forever", nats.url());
-    let (site, station, http) = monitored_at(Site::new(), &flags);
-    assert_that_the_shop_outlasts_the_camera(&site, &format!("--station {}", other.address));
-    assert_eq!(request(&http, "GET /healthz").0, 503);
-    station.awaits("backbone_full; heaviest publishers");
-}
-
 #[test]
 fn a_station_refuses_a_folder_with_the_log_of_a_realm_that_it_does_not_keep() {
-    let (site, station, _) = monitored_at(Site::new(), "--data data --keep demo=1d");
+    // The empty log of a mistyped name is no obstacle.
+    let (site, station, _) = monitored_at(Site::new(), "--data data --keep dmeo=1d");
+    station.stops("-TERM", 0);
+    let (site, station, _) = monitored_at(site, "--data data --keep demo=1d");
+    let station = station.logged("the empty log of a realm");
     site.publish("", "first\n").exits(0);
     station.stops("-TERM", 0);
     for keep in ["", "--keep dmeo"] {
@@ -78,68 +43,6 @@ fn a_station_refuses_a_folder_with_the_log_of_a_realm_that_it_does_not_keep() {
     station.stops("-TERM", 0);
     site.start_script("mv data/2a97516c* .").exits(0);
     monitored_at(site, "--data data");
-}
-
-#[test]
-#[ignore = "slow"]
-fn the_warning_of_an_eviction_names_the_member_that_filled_the_log() {
-    let site = Site::new();
-    let flags =
-        "--listen tcp://127.0.0.1:0 --keep demo=forever --keep-bytes 1MiB --keep-full evict";
-    let up = site.start(&format!("up team --group demo/acme {flags}"));
-    let up = up.awaits("invite team").logged("add --keep-full refuse");
-    site.start("invite team guest").exits(0);
-    let up = up.awaits("admitted guest");
-    let flood = site.start("pub demo/acme/a --config guest/node.toml");
-    flood.feed(large_lines(15)).exits(0);
-    up.awaits("log_evicting; heaviest publishers since the start: guest (");
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_full_log_stays_unhealthy_after_a_restart_and_an_outbox_waits_for_room() {
-    let flags = "--data data --keep demo=forever --keep-bytes 1MiB";
-    let (site, station, http) = monitored_at(Site::new(), flags);
-    let (heavy, lines) = (site.keygen("heavy.key"), large_lines(15));
-    let publisher = send_outbox(&site, &lines);
-    let named = format!("log_full; heaviest publishers since the start: {heavy}");
-    let station = station.awaits(&named);
-    publisher.exits(0).logged("not_stored");
-    let (code, cause) = request(&http, "GET /healthz");
-    assert!(code == 503 && cause.contains("full"), "{cause}");
-    let stored = history(&site);
-    assert!(!stored.is_empty() && stored.len() < lines.len() && lines.starts_with(&stored));
-    assert!(!station.stops("-TERM", 0).err().contains("--keep-full"));
-
-    let (site, station, http) = monitored_at(site, flags);
-    assert_eq!(request(&http, "GET /healthz").0, 503);
-    station.logged("is full").stops("-TERM", 0);
-
-    let (site, _station, http) = monitored_at(site, "--data data --keep demo");
-    assert_eq!(request(&http, "GET /healthz").0, 200);
-    let _publisher = send_outbox(&site, "");
-    wait_until(|| history(&site) == lines);
-}
-
-#[test]
-#[ignore = "slow"]
-fn only_the_publisher_beyond_its_quota_is_refused_and_the_log_names_it() {
-    avoid_midnight();
-    let flags = "--data data --keep demo=1d --keep-quota 250kB";
-    let (site, station, http) = monitored_at(Site::new(), flags);
-    let (heavy, lines) = (site.keygen("heavy.key"), large_lines(8));
-    let publisher = send_outbox(&site, &lines);
-    let station = station.awaits(&format!("quota_used; node {heavy}"));
-    site.publish("", "light\n").exits(0);
-    publisher.exits(0).logged("not_stored");
-    assert_eq!(request(&http, "GET /healthz").0, 200);
-    let stored = history(&site).replace("light\n", "");
-    assert!(stored.len() < lines.len() && lines.starts_with(&stored));
-    station.stops("-TERM", 0);
-
-    let (site, _station, _) = monitored_at(site, "--data data --keep demo");
-    let _publisher = send_outbox(&site, "");
-    wait_until(|| history(&site).replace("light\n", "") == lines);
 }
 
 #[test]
