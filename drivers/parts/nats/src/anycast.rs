@@ -6,7 +6,9 @@
 //! replies with the outcome. If no station has a worker, the publisher's station announces the
 //! topic, so that a station with other readers can warn.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_nats::{Client, Message, RequestErrorKind, Subscriber};
@@ -30,6 +32,13 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 const RETRY_PAUSES: [u64; 6] = [1, 4, 16, 64, 128, 256];
 /// The last token of the subject on which stations announce anycasts that have found no worker.
 pub(crate) const UNROUTED: &str = "unrouted";
+/// A subscription that has had fewer requests simply ends, because hardly any will be in flight.
+/// That spares the inboxes of short-lived nodes the fillers of `finish`.
+const BUSY: u64 = 16;
+/// How many further messages a busy subscription takes when it ends.
+const LAST_MESSAGES: u64 = 128;
+/// The fillers in one burst, and the most bursts. The other stations of the queue get their share.
+const FILLERS: (usize, usize) = (32, 128);
 const ROUTED: &str = "routed";
 const NO_SUBSCRIBER: &str = "no_subscriber";
 
@@ -124,11 +133,16 @@ pub(crate) struct Interest {
     session: Arc<Session>,
     /// `None` if the client of `session` has refused the subscription.
     requests: Option<Subscriber>,
+    /// How many messages were taken from `requests`.
+    taken: u64,
+    /// How often the client had connected before the subscription began.
+    connects: u64,
 }
 
 impl Interest {
     pub(crate) async fn subscribe(link: Arc<Link>, subject: String) -> Self {
         let session = link.session();
+        let connects = connects(&session.client);
         let requests = (session.client)
             .queue_subscribe(subject.clone(), QUEUE_GROUP.into())
             .await
@@ -140,6 +154,8 @@ impl Interest {
             subject,
             session,
             requests: requests.ok(),
+            taken: 0,
+            connects,
         }
     }
 
@@ -148,11 +164,56 @@ impl Interest {
             if let Some(requests) = &mut self.requests
                 && let Some(request) = requests.next().await
             {
+                self.taken += 1;
                 return request;
             }
             self.link.until_replaced(&self.session).await;
             *self = Self::subscribe(Arc::clone(&self.link), self.subject.clone()).await;
         }
+    }
+
+    /// Ends the subscription, and answers the remaining requests, so that their senders can try
+    /// another station.
+    ///
+    /// The `drain` of async-nats does not wait for the server, and drops the requests in flight.
+    /// So the server and the client get a number of messages at which both end the subscription,
+    /// and *fillers*, which are empty and ask for no reply, make up that number.
+    async fn finish(self, station: &StationHandle) {
+        let (Some(mut requests), client) = (self.requests, &self.session.client) else {
+            return;
+        };
+        // After a reconnection, the server has counted from zero again.
+        if self.taken >= BUSY
+            && self.connects == connects(client)
+            && (requests.unsubscribe_after(self.taken + LAST_MESSAGES).await).is_ok()
+        {
+            let mut filled = pin!(send_fillers(client, self.subject.replace(['*', '>'], "00")));
+            while let Some(request) = tokio::select! {
+                request = requests.next() => request,
+                () = &mut filled => None,
+            } {
+                answer(station, client, request).await;
+            }
+        }
+        if requests.drain().await.is_ok() {
+            while let Some(request) = requests.next().await {
+                answer(station, client, request).await;
+            }
+        }
+    }
+}
+
+fn connects(client: &Client) -> u64 {
+    client.statistics().connects.load(Ordering::Relaxed)
+}
+
+async fn send_fillers(client: &Client, subject: String) {
+    let (burst, bursts) = FILLERS;
+    for _ in 0..bursts {
+        for _ in 0..burst {
+            client.publish(subject.clone(), Bytes::new()).await.ok();
+        }
+        sleep(Duration::from_millis(2)).await;
     }
 }
 
@@ -168,14 +229,7 @@ pub(crate) async fn serve(
     } {
         answer(&station, &interest.session.client, request).await;
     }
-    // The senders of the remaining requests can try another station once they have an answer.
-    if let Some(requests) = &mut interest.requests
-        && requests.drain().await.is_ok()
-    {
-        while let Some(request) = requests.next().await {
-            answer(&station, &interest.session.client, request).await;
-        }
-    }
+    interest.finish(&station).await;
 }
 
 async fn answer(station: &StationHandle, client: &Client, request: Message) {
