@@ -348,7 +348,7 @@ fn each_topic_without_a_worker_is_announced_once_and_only_a_few_in_a_second() {
             topic,
             ..Fact::numbered(seq)
         };
-        backbone.nodes.send_publish(PUBLISHER, fact);
+        backbone.send(PUBLISHER, fact);
         backbone.drive(1);
         let ((id, _), result) = (backbone.driver.forwards.remove(0), Some(Ok(false)));
         backbone.handle(Event::Forwarded { id, result });
