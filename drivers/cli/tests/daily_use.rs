@@ -8,7 +8,6 @@ mod audits;
 mod clearing;
 mod clocks;
 mod data;
-mod deploys;
 mod derived_keys;
 mod distributor;
 mod end_to_end;

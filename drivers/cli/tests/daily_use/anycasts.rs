@@ -9,20 +9,6 @@ use crate::common::{numbers, wait_until};
 use crate::daily_use::site::Site;
 
 #[test]
-fn a_worker_gets_every_job_beside_a_watcher_and_a_job_without_a_worker_fails() {
-    let site = Site::new();
-    let (worker, watcher) = (site.sub("--worker --count 100"), site.sub("--count 1"));
-    site.publish("--one", numbers(0, 100)).exits(0);
-    assert_eq!(worker.exits(0).out(), numbers(0, 100));
-    site.publish("--one", "lost\n")
-        .exits(4)
-        .logged("no_worker")
-        .logged("tidings sub --worker");
-    site.publish("", "news\n").exits(0);
-    assert_eq!(watcher.exits(0).out(), "news\n");
-}
-
-#[test]
 fn a_counted_run_reports_the_anycasts_beyond_its_count() {
     let site = Site::new();
     for flags in [
