@@ -12,6 +12,7 @@
 //! return requests for the driver and effects for the coordinator. Each has an equal share of the
 //! memory budget, and its own state of failure.
 
+mod doubt;
 mod effect;
 mod external;
 mod interface;

@@ -3,7 +3,7 @@
 mod backlog;
 mod batches;
 mod credit;
-mod kept;
+pub(crate) mod kept;
 mod membership;
 pub(crate) mod net;
 mod outages;

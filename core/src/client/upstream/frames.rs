@@ -93,7 +93,7 @@ impl Upstream {
             .and_then(|mesh| mesh.replace(accepted.mesh));
         // An earlier run's mesh may return at any station that has not accepted yet.
         let awaits_others = meshes.contains(&None);
-        let cause = continuity.resume_cause(from.peer, frame);
+        let cause = continuity.resume_cause(from.peer, predecessor.as_deref(), frame);
         let cause = cause.filter(|_| request.history.is_some());
         let event = match predecessor {
             Some(predecessor) => continuity.handle_accepted_after(now, accepted, *predecessor),

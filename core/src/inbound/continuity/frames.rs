@@ -5,6 +5,7 @@
 //! that ends short of that number into a `Skip`, so that the loss is handled like one that the
 //! station has reported.
 
+use super::carrier::Carrier;
 use super::{Accepted, Advance, CarrierSlot, Continuity, ContinuityEvent, Resume, Skip};
 use crate::NodeId;
 use crate::base::time::Now;
@@ -90,13 +91,21 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
     /// The reason that replaces `expired` in the gap of a failed resume, if `frame` shows a more
     /// exact one. Call it before the acceptance, and only for a request for history.
     ///
-    /// A log that has removed nothing after a position, and yet does not know it, has lost it.
-    pub(crate) fn resume_cause(&self, station: &Peer, frame: &Subscribed) -> Option<GapReason> {
+    /// A log that has removed nothing after a position, and yet does not know it, has lost it. On a
+    /// backbone, the request may have had the position of a `predecessor`.
+    pub(crate) fn resume_cause(
+        &self,
+        station: &Peer,
+        predecessor: Option<&Carrier<L>>,
+        frame: &Subscribed,
+    ) -> Option<GapReason> {
         let ResumeOutcome::Expired { oldest } = frame.resume else {
             return None;
         };
-        let is_lost = oldest.saturating_sub(1) <= self.position_of(&station.id)?.offset;
-        (is_lost && may_keep_on_disk(station)).then_some(GapReason::Restored)
+        let borrowed = predecessor.map(|carrier| carrier.position);
+        let position = borrowed.or_else(|| self.position_of(&station.id))?;
+        let is_lost = oldest.saturating_sub(1) <= position.offset;
+        (is_lost && station.capabilities & HISTORY != 0).then_some(GapReason::Restored)
     }
 
     /// Replaces a link's position. Returns `None` if the link does not carry.

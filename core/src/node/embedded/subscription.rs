@@ -266,7 +266,9 @@ impl<'a> Subscription<'a> {
                 // raise the level of history.
                 let since = self.history_start(&arrival.link).unwrap_or(sent_after);
                 let accepted = Accepted::from_frame((), arrival.link.station, since, frame);
-                let cause = self.continuity.resume_cause(arrival.link.station, frame);
+                let cause = self
+                    .continuity
+                    .resume_cause(arrival.link.station, None, frame);
                 let cause = cause.filter(|_| self.scope == Scope::History);
                 let event = self.continuity.handle_accepted(now, accepted);
                 self.notify(event.map(|event| event.with_cause(cause)));

@@ -13,6 +13,7 @@
 //!
 //! A backup marks its copy of the log. A station that starts on such a copy replaces the mark with
 //! a *hole*, which gives readers a gap, unless the start is a *drill* that only tries the copy out.
+//! While the store cannot take a hole, readers get it from memory.
 //!
 //! `log` is where publications and cursors enter, `commit` stores, `readers` reads, and `sources`
 //! copies from other stations. `timeline` explains all of the log's dates: stored times, folds,
@@ -44,7 +45,6 @@ use alloc::vec::Vec;
 
 use self::appends::Appends;
 use self::commit::{CommitResult, Committing};
-use self::doubt::Doubt;
 use self::format::{LOST, Notes, OWN, State};
 use self::pruning::Pruning;
 use self::reader::View;
@@ -57,6 +57,7 @@ use self::tail::Tail;
 use self::timeline::Timeline;
 pub use self::transfer::{LogReader, LogWriter};
 use self::value_quota::ValueQuota;
+use super::doubt::Doubt;
 use super::effect::Effect;
 use super::usage::Usage;
 use crate::api::error::ConfigError;
@@ -326,6 +327,10 @@ impl KeptLog {
         if self.sources.poll_rounds(is_all_committed, effects) {
             let (readers, log) = self.readers();
             readers.watch_peers(log, effects);
+        }
+        // A store that cannot write begins no commit for a loss that a peer has revealed.
+        if self.sources.holes.contains(LOST) {
+            self.update_doubt(now.wall);
         }
         while self.in_flight.is_none() {
             let has_changes = self.appends.has_work() || self.sources.is_dirty();

@@ -13,6 +13,7 @@ use crate::WallMs;
 use crate::base::time::Duration;
 use crate::code::SkipReason;
 use crate::station::cursor::Cursor;
+use crate::wire::LOST_ENTRIES;
 
 /// `age` adds this many milliseconds, because a log may stamp its entries with another clock.
 const CLOCK_MARGIN_MS: u64 = 1000;
@@ -43,6 +44,14 @@ impl OpenLoss {
         Self {
             count: 0,
             ..Self::one(since, SkipReason::Overrun)
+        }
+    }
+
+    /// Entries that the log has lost, as in a restore. Their frame is that of a hole.
+    pub(super) fn restored(since: WallMs) -> Self {
+        Self {
+            reason: SkipReason::PeerInterrupted,
+            ..Self::unknown(since)
         }
     }
 }
@@ -81,7 +90,10 @@ impl Losses {
                     .map_or(Duration::ZERO, |until| elapsed(now, until.max(since))),
                 reason: open.reason,
             };
-            out.skipped(to, &loss);
+            match loss.reason {
+                SkipReason::PeerInterrupted => out.hole(to, LOST_ENTRIES, loss.from, loss.to),
+                _ => out.skipped(to, &loss),
+            }
             // The subscriber's position must pass the loss, or a resume would report it again.
             to.progress_due = true;
         }

@@ -1,10 +1,11 @@
 //! Subscriptions that start in the past of an external log.
 
 use tidings::backbone::{Event, Request};
-use tidings::{Duration, Item, OnFull, RealmId, Sources, Start, Subscribe};
+use tidings::internal::backbone::{Piece, StreamWriter};
+use tidings::{Duration, Item, Notice, OnFull, RealmId, RunId, Sources, Start, Subscribe};
 
 use super::cluster::{BackboneCluster, PUBLISHER};
-use super::config;
+use super::{MAX_ENTRY, config};
 use crate::common::pubsub::{facts, publish_on};
 use crate::common::{open, realm, words};
 
@@ -160,6 +161,78 @@ fn a_repeated_entry_does_not_take_the_last_value_back() {
     let first = entries.find(|entry| entry.bytes.len() > 100).unwrap();
     cluster.log.append(cluster.net.now(), first.bytes.clone());
     assert_eq!(payloads(&read(&mut cluster, &[1], last_values())), [4]);
+}
+
+fn gaps(items: &[Item]) -> Vec<&'static str> {
+    let reason = |item: &Item| match item {
+        Item::Notice(notice) => match **notice {
+            Notice::Gap { reason, .. } => Some(reason.text()),
+            _ => None,
+        },
+        _ => None,
+    };
+    items.iter().filter_map(reason).collect()
+}
+
+fn roll_back(cluster: &mut BackboneCluster, last: u64) {
+    cluster.log.roll_back(last);
+    for driver in cluster.drivers.iter_mut().flatten() {
+        driver.next = None;
+    }
+    cluster.run(10_000);
+}
+
+#[test]
+fn a_value_from_before_a_rollback_gives_a_gap_until_it_is_written_again() {
+    let mut cluster = kept(1);
+    let late_driver = cluster.drivers[2].take();
+    cluster.run(2000);
+    publish_on_topics(&mut cluster, 2, 2);
+    let spared = cluster.log.last;
+    publish_on_topics(&mut cluster, 2, 6);
+    roll_back(&mut cluster, spared);
+    cluster.drivers[2] = late_driver;
+    cluster.run(100);
+    for (rewritten, expected) in [(0, &["restored"][..]), (1, &["restored"]), (2, &[])] {
+        publish_on_topics(&mut cluster, 2, rewritten);
+        for station in [1, 2] {
+            let items = read(&mut cluster, &[station], last_values());
+            assert_eq!((payloads(&items), &*gaps(&items)), (vec![0, 1], expected));
+        }
+    }
+}
+
+#[test]
+fn a_late_marker_casts_doubt_only_on_the_values_up_to_its_time() {
+    let mut cluster = kept(1);
+    cluster.run(2000);
+    publish_on_topics(&mut cluster, 2, 2);
+    let until = cluster.log.entries.values().last().unwrap().stored_at;
+    cluster.run(2000);
+    publish_on_topics(&mut cluster, 1, 1);
+    let mut writer = StreamWriter::new(RunId::new([1; 8]), MAX_ENTRY);
+    for entry in writer.write(&[Piece::Hole(until)]) {
+        cluster.log.append(cluster.net.now(), entry.bytes);
+    }
+    for (topic, expected) in [("t/0", &[][..]), ("t/1", &["restored"])] {
+        let request = Subscribe::new(realm(), topic, Sources::Open).history(Start::Last);
+        assert_eq!(gaps(&read(&mut cluster, &[1], request)), expected);
+    }
+}
+
+#[test]
+fn a_rollback_gives_a_replay_and_a_resume_at_any_station_the_reason_restored() {
+    let mut cluster = kept(1);
+    cluster.run(2000);
+    let spared = cluster.log.last;
+    let (_, resume) = cluster.read_and_commit();
+    roll_back(&mut cluster, spared);
+    for station in [0, 1] {
+        for request in [open(), resume.clone()] {
+            let items = read(&mut cluster, &[station], request.history(Start::Oldest));
+            assert_eq!(gaps(&items), ["restored"]);
+        }
+    }
 }
 
 #[test]

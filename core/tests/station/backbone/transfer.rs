@@ -8,7 +8,8 @@ use tidings::{Duration, RunId, Seed, Start, WallMs};
 
 use super::MAX_ENTRY;
 use super::cluster::BackboneCluster;
-use crate::common::{Fact, at, open, realm, words};
+use crate::common::{Fact, at, open, realm, signer, words};
+use crate::mesh::kept::restores::last_values_of;
 
 fn time(seconds: u64) -> WallMs {
     at(1000 * seconds).wall
@@ -95,6 +96,22 @@ fn the_mark_of_a_copy_becomes_a_hole() {
     let mut store = to_store(&[fact(1, 1)]);
     store.serve(Request::Commit(store.contents().mark_copy().unwrap()));
     assert_eq!(from_store(store), [fact(1, 1), Piece::Hole(time(1000))]);
+}
+
+#[test]
+fn a_store_doubts_the_last_values_before_a_hole_of_its_stream() {
+    let hole = Piece::Hole(time(2));
+    // The nodes of a mesh test verify only the signatures of the tests' own signers.
+    let fact = |at| Piece::Publication(time(at), Fact::numbered(1).sign(&signer(1)).into());
+    for (pieces, expected) in [
+        (
+            [fact(1), hole.clone(), hole.clone()],
+            &["gap", "1", "caught_up"][..],
+        ),
+        ([hole.clone(), fact(3), hole], &["1", "caught_up"]),
+    ] {
+        assert_eq!(last_values_of(to_store(&pieces)), expected);
+    }
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod full;
 mod history;
 pub(crate) mod latest;
 mod peers;
+pub(crate) mod restores;
 mod settings;
 mod workers;
 

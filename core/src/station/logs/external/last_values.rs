@@ -10,6 +10,8 @@
 //! value, and notes it in a small bitmap. It also notes when the scan could not read some entries.
 //! In both cases `may_lack` returns `true` for the filters that may be affected, and their
 //! subscribers get a gap after the remaining values.
+//!
+//! A *marker* says that the log has lost entries, which casts [`Doubt`] on the values before them.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -20,6 +22,7 @@ use super::entry::{Item, ParsedEntry};
 use super::fingerprint;
 use crate::base::time::{Duration, WallMs};
 use crate::collections::btree::LargeMap;
+use crate::station::logs::doubt::Doubt;
 use crate::store::{DatedRank, Rank};
 use crate::topic;
 
@@ -109,6 +112,11 @@ pub(super) struct LastValues {
     dropped: Option<Dropped>,
     /// The table is pruned when the log has removed what it stored before this time.
     prune_at: Option<WallMs>,
+    pub(super) doubt: Option<Doubt>,
+    /// The stored time of the first entry.
+    first_at: Option<WallMs>,
+    /// The latest stored time of a publication.
+    newest_at: WallMs,
 }
 
 impl LastValues {
@@ -121,6 +129,9 @@ impl LastValues {
             unread_until: None,
             dropped: None,
             prune_at: None,
+            doubt: None,
+            first_at: None,
+            newest_at: WallMs::new(0),
         }
     }
 
@@ -135,9 +146,36 @@ impl LastValues {
 
     pub(super) fn add_entry(&mut self, entry: &ParsedEntry) {
         self.prune(entry.stored_at);
+        let first_at = *self.first_at.get_or_insert(entry.stored_at);
+        if let Some(until) = entry.lost_until {
+            self.add_marker(entry, first_at, until.min(entry.stored_at));
+        }
         for (index, item) in entry.items.iter().enumerate() {
+            self.newest_at = self.newest_at.max(entry.stored_at);
             self.add(item, Place::new(entry, index + 1));
         }
+    }
+
+    /// A marker does not say when its loss began, so the doubt reaches back to the log's start.
+    fn add_marker(&mut self, marker: &ParsedEntry, first_at: WallMs, until: WallMs) {
+        let through = if self.newest_at <= until {
+            marker.sequence.saturating_sub(1)
+        } else if self.doubt.is_none_or(|known| known.until < until) {
+            // A host can mark a loss long after its end, and the values since are not in doubt.
+            let places = self.table.values().map(|value| value.place);
+            let older = places.filter(|place| place.stored_at <= until);
+            older.map(|place| place.sequence).max().unwrap_or(0)
+        } else {
+            return;
+        };
+        let newest = Doubt {
+            through,
+            from: first_at.max(self.oldest(until)).min(until),
+            until,
+            is_own: true,
+            ..Doubt::default()
+        };
+        self.doubt = Some(newest.after(self.doubt));
     }
 
     fn add(&mut self, item: &Item, place: Place) {

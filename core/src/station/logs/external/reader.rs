@@ -8,9 +8,10 @@
 //! must be fetched. A reader that has caught up holds no place until a new entry concerns it.
 //!
 //! If something that the subscriber is owed is missing, invalid, expired or too long, the reader
-//! sends `skipped` before the next event or `progress`, and continues. On a link with *checked
-//! positions*, a `checkpoint` puts the hash of the current entry into the position's field `run`,
-//! so that the subscriber can resume at any station of the backbone.
+//! sends `skipped` before the next event or `progress`, and continues. It does the same for the
+//! marker of a rollback, and before a last value that is older than one (`doubt.rs`). On a link
+//! with *checked positions*, a `checkpoint` puts the hash of the current entry into the position's
+//! field `run`, so that the subscriber can resume at any station of the backbone.
 
 use alloc::sync::Arc;
 
@@ -62,6 +63,8 @@ pub(super) struct Reader {
     last_topic: Option<Arc<str>>,
     /// A rollback concerns the subscriber only if it lost entries from this time on.
     began: WallMs,
+    /// Whether a gap has told the subscriber that its last values may be outdated.
+    knows_doubt: bool,
     losses: Losses,
     /// The matching publications since the subscription was accepted.
     pub(super) published: u64,
@@ -96,6 +99,12 @@ impl Reader {
     /// The subscriber is not owed what was stored before this time, or has a gap for it.
     pub(super) fn beginning_at(self, began: WallMs) -> Self {
         Self { began, ..self }
+    }
+
+    /// The subscriber has a gap for everything that the log has lost up to this time.
+    pub(super) fn after_gap(mut self, until: WallMs) -> Self {
+        self.knows_doubt = true;
+        self.beginning_at(until.saturating_add(1))
     }
 
     pub(super) fn after_loss(self, loss: Option<OpenLoss>) -> Self {
@@ -170,6 +179,13 @@ impl Reader {
                     return Some(Stop::OutputFull);
                 }
                 if self.may_send(to, value.place, &value.item, out) {
+                    if let Some(doubt) = values.doubt.filter(|_| !self.knows_doubt)
+                        && doubt.covers(value.place.sequence, || None)
+                    {
+                        doubt.write(to, out);
+                        self.knows_doubt = true;
+                        self.began = self.began.max(doubt.until.saturating_add(1));
+                    }
                     out.event(to, Via::Mesh, 0, &value.item.object);
                 }
                 self.last_topic = Some(Arc::clone(&value.item.topic));
@@ -201,7 +217,7 @@ impl Reader {
                 Step::Item(item) => self.write_item(to, place, item, out),
                 Step::Loss(since) => self.losses.add(to, OpenLoss::unknown(since), out),
                 Step::Rollback(until) if self.began <= until => {
-                    let loss = OpenLoss::unknown(self.began);
+                    let loss = OpenLoss::restored(self.began);
                     self.began = until.saturating_add(1);
                     self.losses.add(to, loss, out);
                 }

@@ -289,7 +289,7 @@ impl Readers {
     ) {
         let oldest = start.offset() + 1;
         let outcome = ResumeOutcome::Expired { oldest };
-        let reader = Reader::new(start).beginning_at(live.stored_at.saturating_add(1));
+        let reader = Reader::new(start).after_gap(live.stored_at);
         self.accept(cursor, reader, start, live, outcome, effects);
     }
 

@@ -51,6 +51,7 @@
 //! | 9 | 0 | Last values may be outdated (`doubt.rs`) | The last affected entry | Since when |
 //! | 10 | 0 | Extends the preceding note 9 | Until when | 1 for the station's own loss, or 0 |
 //! | 11 | 0 | The preceding retention evicts when full, by choice | 0 | 0 |
+//! | 12 | 0 | Extends note 9 to later backlog | What a peer accepted before this time | 0 |
 //!
 //! A retention without note 7 or 11 is from a release that evicted by default.
 //!
@@ -65,9 +66,9 @@ use alloc::vec::Vec;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::doubt::Doubt;
 use super::timeline::{Fold, Times};
 use crate::collections::btree::BTreeMap;
+use crate::station::logs::doubt::Doubt;
 use crate::station::types::Arrival;
 use crate::store::Retention;
 use crate::wire::{LOST_ENTRIES, NUMBER_LIMIT, Position, Publication, Via};
@@ -92,6 +93,7 @@ const COPIED: (u8, u8) = (8, 0);
 const DOUBT: (u8, u8) = (9, 0);
 const DOUBT_END: (u8, u8) = (10, 0);
 const EVICTS: (u8, u8) = (11, 0);
+const DOUBTED_BACKLOG: (u8, u8) = (12, 0);
 
 /// The `peer` of a hole in the publications of this station's own nodes.
 pub(super) const OWN: NodeId = NodeId::new([0; 32]);
@@ -281,6 +283,9 @@ impl Notes {
         if let Some(doubt) = self.doubt {
             put(DOUBT, doubt.through, doubt.from.as_millis());
             put(DOUBT_END, doubt.until.as_millis(), doubt.is_own.into());
+            if doubt.backlog_until > WallMs::new(0) {
+                put(DOUBTED_BACKLOG, doubt.backlog_until.as_millis(), 0);
+            }
         }
     }
 
@@ -318,6 +323,7 @@ impl Notes {
                 let doubt = self.doubt.as_mut()?;
                 (doubt.until, doubt.is_own) = (WallMs::new(first), second != 0);
             }
+            DOUBTED_BACKLOG => self.doubt.as_mut()?.backlog_until = WallMs::new(first),
             (_, 0) => {}
             _ => return None,
         }

@@ -11,12 +11,14 @@
 //! The subscriber's position never passes a loss without a report. If an entry that it is owed is
 //! damaged, removed, expired or too long, the reader sends `skipped` before the next event or
 //! `progress`, and continues. It does the same for a *hole*, an entry which records that
-//! publications may be missing, and before a last value that is older than a hole (`doubt.rs`). A
-//! request for history is not owed what had expired at its *floor* (see `timeline.rs`). Where the
-//! entries of another start of the station begin, a `checkpoint` gives the subscriber their *run
-//! id*, which identifies that start.
+//! publications may be missing, and before a last value that is older than a hole (`doubt.rs`). The
+//! holes that the store has failed to take follow the last entry. A request for history is not owed
+//! what had expired at its *floor* (see `timeline.rs`). Where the entries of another start of the
+//! station begin, a `checkpoint` gives the subscriber their *run id*, which identifies that start.
 
-use super::doubt::Doubt;
+use alloc::vec::Vec;
+
+use super::doubt::backlog_accepted;
 use super::format::{Content, Kind, LOST, OWN, StoredPublication};
 use super::pages::{Fetched, Pages};
 use super::run_ids::RunIds;
@@ -29,13 +31,14 @@ use crate::base::settled_clock::SettledClock;
 use crate::base::time::Duration;
 use crate::code::SkipReason;
 use crate::station::cursor::{Cursor, Selection};
+use crate::station::logs::doubt::Doubt;
 use crate::station::logs::interface::Written;
 use crate::station::logs::losses::{Losses, OpenLoss, age, elapsed};
 use crate::station::logs::milestones::Milestones;
 use crate::station::logs::output::Output;
 use crate::store::{Entry, Extent, Page, Read};
 use crate::wire::{Freshness, History, Position, Via};
-use crate::{RunId, WallMs};
+use crate::{NodeId, RunId, WallMs};
 
 /// The parts of a log that its readers see.
 #[derive(Clone, Copy)]
@@ -101,6 +104,10 @@ pub(super) struct Reader {
     resumed_in: Option<RunId>,
     /// The end of the log when a gap told the subscriber of all that the log had lost by then.
     reported_through: Option<u64>,
+    /// Whether the reader has yet to catch up, and then to pass the holes that are not stored.
+    owes_unstored: bool,
+    /// The holes in the log's own publications that it has passed there, with their starts.
+    passed_unstored: Vec<(NodeId, WallMs)>,
 }
 
 impl Reader {
@@ -129,6 +136,8 @@ impl Reader {
             },
             joined: 0,
             reported_through: beginning.has_gap.then_some(last),
+            owes_unstored: !beginning.is_live || last_values,
+            passed_unstored: Vec::new(),
             watch: None,
             resumed_in: beginning.counted.map(|_| beginning.position.run),
         }
@@ -293,6 +302,9 @@ impl Reader {
                     self.milestones.replay_end = Some(log.extent.last);
                 }
             }
+            if self.owes_unstored && self.is_at_end() {
+                self.write_unstored(to, log, out);
+            }
             let watch = self.reached().zip(self.watch.as_mut());
             if let Some(peers) = watch.and_then(|(at, watch)| watch.reach(at)) {
                 let is_due = to.progress_due;
@@ -399,37 +411,86 @@ impl Reader {
                     }
                 }
             }
-            // The station ran without keeping the realm. That is no loss for a peer, because the
-            // mesh's feed has either carried those publications or reported a hole itself.
-            Kind::Hole(OWN, from) if !self.is_peer() => {
+            Kind::Publication(_) => {}
+            Kind::Hole(LOST, _)
+                if Some(entry.number) <= self.reported_through && !self.is_peer() => {}
+            Kind::Hole(peer, from) => {
+                match self
+                    .passed_unstored
+                    .iter()
+                    .position(|it| *it == (peer, from))
+                {
+                    Some(passed) => drop(self.passed_unstored.swap_remove(passed)),
+                    None => {
+                        let until = log.times.wall_of(entry.stored_at);
+                        self.write_hole(to, peer, (from, until), log, out);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Passes the holes that a failing store lacks, as if they followed the last entry.
+    #[cold]
+    fn write_unstored(&mut self, to: &mut Cursor, log: View<'_>, out: &mut Output<'_>) {
+        self.owes_unstored = false;
+        for (peer, from) in log.sources.holes.stalled() {
+            let mut until = out.now.wall;
+            // The log's own loss has ended. A peer's may still grow, so its entry is reported too.
+            if peer == OWN || peer == LOST {
+                self.passed_unstored.push((peer, from));
+                until = log.doubt.map_or(until, |doubt| doubt.until);
+                let starts_later = self.resumed_in.is_none() && to.floor() > Some(until);
+                let is_known = starts_later || self.reported_through.is_some();
+                if self.is_peer() {
+                    self.since = until;
+                } else if is_known {
+                    continue;
+                }
+            }
+            self.write_hole(to, peer, (from, until), log, out);
+        }
+    }
+
+    fn write_hole(
+        &mut self,
+        to: &mut Cursor,
+        peer: NodeId,
+        (from, until): (WallMs, WallMs),
+        log: View<'_>,
+        out: &mut Output<'_>,
+    ) {
+        match peer {
+            // The log lost those entries before the station started, and so before a live reader.
+            LOST if self.began > WallMs::new(0) => {}
+            // A peer ignores a loss that ended before it began to copy, so this one has no end. The
+            // `progress` has the hole's time, which shows what backlog of other stations is older.
+            LOST if self.is_peer() => {
+                self.losses.add(to, OpenLoss::unknown(from), out);
+                self.losses.write(to, out);
+                self.write_checkpoint(to, log.run_ids.of(self.after), self.after, out);
+                let behind = elapsed(out.now.wall, self.since).max(Duration::from_millis(1));
+                out.progress(to, self.after, behind);
+            }
+            // A peer has its own links to the other stations. If this one ran without keeping the
+            // realm, the mesh's feed has either carried those publications or reported a hole.
+            _ if self.is_peer() => {}
+            OWN => {
                 let loss = OpenLoss {
-                    until: Some(log.times.wall_of(entry.stored_at)),
+                    until: Some(until),
                     // Readers take an overrun of unknown size for damage.
                     reason: SkipReason::Expired,
                     ..OpenLoss::unknown(from)
                 };
                 self.losses.add(to, loss, out);
             }
-            // The log lost those entries before the station started, and so before a live reader.
-            Kind::Hole(LOST, _) if self.began > WallMs::new(0) => {}
-            // A peer ignores a loss that ended before it began to copy, so this one has no end.
-            Kind::Hole(LOST, from) if self.is_peer() => {
-                self.losses.add(to, OpenLoss::unknown(from), out);
-            }
-            Kind::Hole(LOST, _) if Some(entry.number) <= self.reported_through => {}
-            Kind::Hole(peer, from) if !self.is_peer() => {
+            _ => {
                 let now = out.now.wall;
                 self.losses.write(to, out);
                 let from = age(now, from.max(self.began));
-                out.hole(
-                    to,
-                    peer,
-                    from,
-                    elapsed(now, log.times.wall_of(entry.stored_at)),
-                );
+                out.hole(to, peer, from, elapsed(now, until));
                 to.progress_due = true;
             }
-            _ => {}
         }
     }
 
@@ -512,7 +573,8 @@ impl Reader {
             self.losses.write(to, out);
             if self.last_values.is_some()
                 && self.reported_through.is_none()
-                && let Some(doubt) = log.doubt.filter(|doubt| entry.number <= doubt.through)
+                && let Some(doubt) = log.doubt
+                && doubt.covers(entry.number, || backlog_accepted(entry))
             {
                 doubt.write(to, out);
                 self.reported_through = Some(log.extent.last);

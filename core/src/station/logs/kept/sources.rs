@@ -14,10 +14,11 @@
 //!
 //! A peer is *listed* while it belongs to the mesh (cluster), and *former* afterwards. A *round* is
 //! a request that the peers confirm once they have sent everything that they had stored by then.
-//! `listing` adds and removes peers, `frames` handles what they send, and `rounds` tracks their
-//! answers.
+//! `listing` adds and removes peers, `frames` handles what they send, `rounds` tracks their
+//! answers, and `holes` holds the holes until they are stored.
 
 mod frames;
+mod holes;
 mod listing;
 mod rounds;
 mod watch;
@@ -25,9 +26,10 @@ mod watch;
 use alloc::vec::Vec;
 
 pub(in crate::station) use self::frames::FrameResult;
+use self::holes::Holes;
 use self::rounds::{ALL, Rounds};
 pub(super) use self::watch::Watch;
-use super::format::{LOST, OWN, PeerOrigin, Source, Standing};
+use super::format::{PeerOrigin, Source, Standing};
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::collections::btree::BTreeMap;
 use crate::station::cursor::Cursor;
@@ -57,6 +59,8 @@ struct Peer {
     /// The earliest loss in the feed before the fallback. It becomes a hole if the fallback
     /// happens.
     feed_hole: Option<WallMs>,
+    /// Whether the peer's log has reported a loss, whose end its next `progress` shows.
+    has_open_loss: bool,
     /// Whether the station has listed the peer since its start.
     is_known: bool,
     rounds: Rounds,
@@ -72,6 +76,7 @@ impl Peer {
             absent_since: Some(now),
             uses_feed: false,
             feed_hole: None,
+            has_open_loss: false,
             is_known,
             rounds: Rounds::default(),
             last_round: None,
@@ -111,55 +116,6 @@ impl Source {
             PeerOrigin::Feed => self.horizon,
             PeerOrigin::Log(_, floor) => floor.min(self.horizon),
         }
-    }
-}
-
-/// The holes that the next commit must store, with the earliest start for each peer.
-#[derive(Debug, Default)]
-pub(super) struct Holes {
-    queued: BTreeMap<NodeId, WallMs>,
-    loss: Option<NewLoss>,
-}
-
-/// Sums up the holes that the log's `Doubt` does not cover yet.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct NewLoss {
-    pub(super) from: WallMs,
-    /// Whether one of them is in this station's own publications.
-    pub(super) is_own: bool,
-}
-
-impl Holes {
-    /// Adds a hole that may have cost last values too.
-    pub(super) fn add(&mut self, peer: NodeId, from: Option<WallMs>) {
-        if let Some(from) = from {
-            self.queue(peer, from);
-            let is_own = peer == OWN || peer == LOST;
-            let loss = self.loss.get_or_insert(NewLoss { from, is_own });
-            (loss.from, loss.is_own) = (loss.from.min(from), loss.is_own || is_own);
-        }
-    }
-
-    /// Adds a hole that casts no new doubt on the last values.
-    pub(super) fn queue(&mut self, peer: NodeId, from: WallMs) {
-        let earliest = self.queued.entry(peer).or_insert(from);
-        *earliest = from.min(*earliest);
-    }
-
-    pub(super) fn contains(&self, peer: NodeId) -> bool {
-        self.queued.contains_key(&peer)
-    }
-
-    pub(super) fn earliest(&self) -> Option<WallMs> {
-        self.queued.values().copied().min()
-    }
-
-    pub(super) fn take(&mut self) -> BTreeMap<NodeId, WallMs> {
-        core::mem::take(&mut self.queued)
-    }
-
-    pub(super) fn take_loss(&mut self) -> Option<NewLoss> {
-        self.loss.take()
     }
 }
 
@@ -212,6 +168,10 @@ impl Sources {
             round: 1,
             has_news: false,
         }
+    }
+
+    pub(super) fn has_several_peers(&self) -> bool {
+        self.peers.len() > 1
     }
 
     /// Whether the log has an entry from a former peer with a number above `removed`.
@@ -357,7 +317,7 @@ impl Sources {
 
     /// Whether there is something to commit.
     pub(super) fn is_dirty(&self) -> bool {
-        self.is_dirty || !self.holes.queued.is_empty()
+        self.is_dirty || self.holes.earliest().is_some()
     }
 
     /// Returns what the next commit stores, if that differs from what the store has. The log then
@@ -390,6 +350,7 @@ impl Sources {
     }
 
     pub(super) fn finish_commit(&mut self) {
+        self.holes.end_commit(true);
         if let Some(stored) = self.in_flight.take() {
             self.committed = stored;
         }
@@ -407,6 +368,7 @@ impl Sources {
         lost_since: Option<WallMs>,
     ) -> Vec<(LinkId, u64)> {
         self.in_flight = None;
+        self.holes.end_commit(false);
         self.has_news = true;
         let mut requests = Vec::new();
         for (id, peer) in &mut self.peers {

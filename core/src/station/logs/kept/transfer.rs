@@ -12,12 +12,11 @@
 
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-
 use super::appends::Appends;
 use super::format::{Content, Kind, LOST, Notes, State};
 use crate::collections::btree::BTreeMap;
 use crate::crypto::Profile;
+use crate::station::logs::doubt::Doubt;
 use crate::station::logs::piece::Piece;
 use crate::station::types::Arrival;
 use crate::store::{Commit, Contents, Entry, Extent, Page, Rank, Read, Retention};
@@ -109,7 +108,7 @@ pub struct LogWriter {
     /// The entries of the next commit, up to its last hole. `appends` has the later ones.
     entries: Vec<(Entry, Option<Rank>)>,
     bytes: usize,
-    state: Bytes,
+    state: State,
 }
 
 impl LogWriter {
@@ -121,7 +120,7 @@ impl LogWriter {
             appends: Appends::new(0, WallMs::new(0)),
             entries: Vec::new(),
             bytes: 0,
-            state: state.encode(),
+            state,
         }
     }
 
@@ -136,9 +135,9 @@ impl LogWriter {
                     self.appends
                         .push(time, time, (&publication, Arrival::Direct), None);
                 }
-                Err(_) => self.push_hole(time),
+                Err(_) => self.push_loss(time),
             },
-            Piece::Hole(_) => self.push_hole(time),
+            Piece::Hole(_) => self.push_loss(time),
             // A store knows of a removal only if it has removed an entry itself.
             Piece::Removed(_) => {
                 self.push_hole(time);
@@ -148,6 +147,22 @@ impl LogWriter {
             }
         }
         Vec::from_iter((self.bytes >= STEP_BYTES).then(|| self.flush()))
+    }
+
+    /// Adds a hole that casts doubt on the last values before it.
+    fn push_loss(&mut self, until: WallMs) {
+        let doubt = &mut self.state.notes.doubt;
+        // Each host of a backbone can mark the same loss, long after it.
+        if doubt.is_none_or(|known| known.until < until) {
+            let newest = Doubt {
+                through: self.appends.last(),
+                until,
+                is_own: true,
+                ..Doubt::default()
+            };
+            *doubt = Some(newest.after(*doubt));
+        }
+        self.push_hole(until);
     }
 
     fn push_hole(&mut self, until: WallMs) {
@@ -170,7 +185,7 @@ impl LogWriter {
         self.bytes = 0;
         Commit {
             entries: core::mem::take(&mut self.entries),
-            state: Some(self.state.clone()),
+            state: Some(self.state.encode()),
             remove_before: WallMs::new(0),
             max_bytes: u64::MAX,
             usage: None,

@@ -11,7 +11,7 @@
 //! log get as a gap. If the peer refuses for another reason than `draining`, the station falls back
 //! to the peer's live feed. An unexpected frame, or an offset that does not rise, is a `LinkError`.
 
-use super::{Peer, Sources};
+use super::{EVERYTHING, Peer, Sources};
 use crate::api::error::LinkError;
 use crate::base::time::Now;
 use crate::code::SubscribeRefusal;
@@ -70,7 +70,10 @@ impl Sources {
                         before == PeerOrigin::Unknown,
                     ),
                 };
-                self.holes.add(id, (!is_complete).then_some(since));
+                if !is_complete {
+                    self.holes.add_reported(id, since);
+                    peer.has_open_loss = true;
+                }
                 self.is_dirty |= *origin != PeerOrigin::Log(position, floor);
                 *origin = PeerOrigin::Log(position, floor);
                 (peer.absent_since, peer.uses_feed, peer.feed_hole) = (None, false, None);
@@ -95,6 +98,10 @@ impl Sources {
                 };
                 *floor = raise(*floor, sent_after.saturating_sub(progress.behind_ms));
                 *horizon = raise(*horizon, *floor);
+                if core::mem::take(&mut peer.has_open_loss) {
+                    self.holes.end_reported(*floor);
+                    self.is_dirty = true;
+                }
             }
             (Frame::Checkpoint(checkpoint), None, PeerOrigin::Log(position, _)) => {
                 (*position, self.is_dirty) = (checkpoint.position, true);
@@ -105,7 +112,9 @@ impl Sources {
             // After a restore, the peer's progress passes the start of what it has lost.
             (Frame::Skipped(skipped), None, _) => {
                 let from = sent_after.saturating_sub(skipped.from);
-                self.holes.add(id, Some(since.min(from)));
+                self.holes.add_reported(id, since.min(from));
+                // A first copy can begin with a loss of all that is older than the peer's log.
+                peer.has_open_loss |= since.max(from) > EVERYTHING;
             }
             (Frame::Replayed(_), None, _) => {
                 peer.rounds.handle_replayed();
