@@ -19,7 +19,7 @@ pub(crate) struct HistoryArgs {
     since: Option<Start>,
     /// Begin with the newest fact of each topic of a kept realm
     #[arg(long, group = "origin", conflicts_with = "since")]
-    last: bool,
+    pub(super) last: bool,
     /// Exit when the history has been printed; needs --since, --last or --resume; fails if no
     /// station serves it for the time of --wait, or if a peer's part is outstanding for that time
     #[arg(long, requires = "origin")]

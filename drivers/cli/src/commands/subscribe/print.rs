@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tidings::code::UnopenedReason;
+use tidings::code::{GapReason, UnopenedReason};
 use tidings::tally::Proof;
 use tidings::{Delivery, NodeId, Notice, SequenceId, WallMs};
 use tidings_common::json;
@@ -44,6 +44,10 @@ pub(crate) struct Printer {
     /// When this run began. An interruption can reach further back after a replay, a resume or a
     /// step of the clock. Its start is then not the time of the outage.
     began: WallMs,
+    /// Whether last values are still to come, and notices are printed as text.
+    loads_values: bool,
+    /// The end of a loss that may have replaced last values, until one of them has been named.
+    doubted_until: Option<WallMs>,
     /// Reasons whose advice has already been printed.
     advised: BTreeSet<&'static str>,
 }
@@ -67,6 +71,8 @@ impl Printer {
             names: (args.complete.demand().is_some() && !args.json).then(BTreeMap::new),
             interrupted: None,
             began: WallMs::new(format::now()),
+            loads_values: args.history.last && !args.json,
+            doubted_until: None,
             advised: BTreeSet::new(),
         }
     }
@@ -77,6 +83,14 @@ impl Printer {
             && names.len() < MAX_NAMES
         {
             names.entry(fact.publisher()).or_insert_with(|| name.into());
+        }
+        // A gap has no topic, but the station sends it before the first value that it concerns.
+        let is_older = |until: &mut WallMs| fact.published_at() <= *until;
+        if self.doubted_until.take_if(is_older).is_some() {
+            log(format!(
+                "the value of {:?} may be outdated, like any other from before that gap's end. publish them again",
+                fact.topic()
+            ));
         }
         let start = out.len();
         if self.raw {
@@ -94,6 +108,15 @@ impl Printer {
 
     /// Appends a notice with `--json`, and otherwise logs it to standard error.
     pub(crate) fn notice(&mut self, out: &mut Vec<u8>, notice: &Notice) {
+        match *notice {
+            Notice::Gap {
+                reason: GapReason::Restored | GapReason::PeerInterrupted,
+                to,
+                ..
+            } if self.loads_values => self.doubted_until = Some(to),
+            Notice::CaughtUp => (self.loads_values, self.doubted_until) = (false, None),
+            _ => {}
+        }
         if self.json {
             let start = out.len();
             json::write_notice(out, notice, &self.stations);
@@ -344,6 +367,8 @@ mod tests {
             names: None,
             interrupted: None,
             began: WallMs::new(NOON),
+            loads_values: false,
+            doubted_until: None,
             advised: BTreeSet::new(),
         }
     }
