@@ -12,6 +12,12 @@ fn seeds_that_have_found_a_fault_pass() {
     passes([3722, 4656, 7576, 10_578]);
 }
 
+/// Two writers share a key, and the clock of the later process is ahead.
+#[test]
+fn a_write_that_counts_as_a_late_copy_replaces_no_value() {
+    passes([373]);
+}
+
 fn passes(seeds: impl IntoIterator<Item = u64>) {
     let mut options = Options::default();
     options.latest = true;

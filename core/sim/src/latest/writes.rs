@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use tidings::{Duration, Instant, Outcome, Ticket, WallMs};
 
 use super::draw::Payload;
+use super::key_of;
 
 /// Longer than a fact needs to reach every linked station.
 const SPREAD: Duration = Duration::from_secs(1);
@@ -105,6 +106,23 @@ impl Writes {
         let last = newest_first.next()?;
         let is_stored = last.is_accepted && !last.may_be_lost;
         (is_stored && newest_first.all(|it| it.precedes(last))).then_some(&last.write)
+    }
+
+    /// A write that follows this act's, and that a station has accepted, even if it has lost it.
+    pub(super) fn replacement(&self, topic: &str, number: u64) -> Option<&Write> {
+        let accepted = self.of(topic).filter(|it| it.is_accepted);
+        let mut writes = accepted.map(|it| &it.write);
+        writes.rfind(|it| self.precedes(topic, number, it.number) && !self.is_outdated(it))
+    }
+
+    /// Whether another process with the same key has given the topic a later date, because its
+    /// clock is ahead. A station may then take this write for a late copy (history.md).
+    fn is_outdated(&self, write: &Write) -> bool {
+        let earlier = self.of(&write.topic).map(|it| &it.write);
+        earlier.take_while(|it| it.number < write.number).any(|it| {
+            let is_twin = it.writer != write.writer && key_of(it.writer) == key_of(write.writer);
+            is_twin && it.date >= write.date
+        })
     }
 
     /// Whether the write of one act precedes that of another.

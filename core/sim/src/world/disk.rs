@@ -95,8 +95,15 @@ impl Disk {
         matches!(self.pending.take(), Some((_, Request::Commit(commit))) if !commit.entries.is_empty())
     }
 
+    /// Marks the copy, as every backup does.
     pub(super) fn back_up(&mut self) {
-        self.backup = Some(self.store.clone());
+        let mut copy = self.store.clone();
+        let mark = copy
+            .contents()
+            .mark_copy()
+            .expect("a state of this release");
+        copy.serve(Request::Commit(mark));
+        self.backup = Some(copy);
     }
 
     /// Replaces the store with its backup, and returns the number of its last entry.
