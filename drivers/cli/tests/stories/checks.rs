@@ -5,7 +5,7 @@
 //! | `facts` | Each accepted reading arrives once, or a notice covers it, from any start. |
 //! | `resume` | A reader that had read beyond a restored backup gets a gap. |
 //! | `alarm` | Without a restore, a new replay has no gap. |
-//! | `view` | The live view equals a fresh one, and has the last write or has reported a loss. |
+//! | `view` | The live view equals a fresh one, and each has the last write or reports a loss. |
 //! | `keys` | Members get one if `invite --list` has them, and none whose revocation a host has. |
 //! | `audit` | An honest export passes, and a shortened one fails. |
 //! | `limits` | The stream keeps its history for as long as the operator has asked. |
@@ -169,7 +169,8 @@ fn check_view(world: &World<'_>) -> Outcome {
         let at = hosts.address(host, hosts.socket(host));
         let flags = format!("--config auditor/node.toml --last --station {at}");
         let mut values = Values::new();
-        for line in read_to_end(world.shell, "settings", &flags, |_| {})?.lines() {
+        let output = read_to_end(world.shell, "settings", &flags, |_| {})?;
+        for line in output.lines() {
             let item: Value = line.parse().unwrap();
             let topic = item["topic"].as_str().filter(|_| item["notice"].is_null());
             if let Some(topic) = topic.and_then(|it| it.rsplit('/').next()?.parse().ok()) {
@@ -179,12 +180,12 @@ fn check_view(world: &World<'_>) -> Outcome {
                 };
             }
         }
-        Ok(values)
+        Ok((values, !Output::parse(&output).gaps().is_empty()))
     };
     eventually(|| {
         let fresh: Vec<_> = hosts.serving().map(fresh_at).collect::<Outcome<_>>()?;
         let shown = view.values();
-        if !view.is_live() || !fresh.contains(&shown) {
+        if !view.is_live() || !fresh.iter().any(|(values, _)| *values == shown) {
             let log = view.output().1;
             return Err(format!(
                 "view: it has {shown:?}, and fresh ones {fresh:?}\n{log}"
@@ -192,9 +193,12 @@ fn check_view(world: &World<'_>) -> Outcome {
         }
         for (topic, last) in world.model.settings.iter().enumerate() {
             let Some(last) = last else { continue };
-            let has_last = |values: &Values| values.get(&topic) == last.value.as_ref();
+            let is_allowed =
+                |(values, has_gap): &(Values, _)| last.allows(values.get(&topic), *has_gap);
             let has_told = view.losses() > view.losses_before[topic];
-            if last.is_safe() && !fresh.iter().all(has_last) || !has_last(&shown) && !has_told {
+            if !fresh.iter().all(is_allowed)
+                || shown.get(&topic) != last.value.as_ref() && !has_told
+            {
                 let (value, log) = (&last.value, view.output().1);
                 return Err(format!(
                     "view: topic {topic} should be {value:?}. it has {shown:?}, and fresh ones {fresh:?}\n{log}"

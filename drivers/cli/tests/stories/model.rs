@@ -20,10 +20,14 @@ type Excuse = (&'static str, &'static str);
 
 const LOST_REVOCATIONS: Excuse = ("history.md", "Revocations since the backup are lost.");
 const LOST_INVITATIONS: Excuse = ("up.md", "Invite later members again with `--id`");
+const LOST_FIRST_VALUE: Excuse = (
+    "guarantees.md",
+    "A topic whose only value was lost causes none",
+);
 
 #[test]
 fn each_excuse_stands_in_the_manual() {
-    for (page, words) in [LOST_REVOCATIONS, LOST_INVITATIONS] {
+    for (page, words) in [LOST_REVOCATIONS, LOST_INVITATIONS, LOST_FIRST_VALUE] {
         let file = format!("{}/../../docs/{page}", env!("CARGO_MANIFEST_DIR"));
         let text = fs::read_to_string(file).unwrap().replace('\n', " ");
         let text = Vec::from_iter(text.split_whitespace()).join(" ");
@@ -74,8 +78,9 @@ pub(super) struct Setting {
 }
 
 impl Setting {
-    pub(super) fn is_safe(&self) -> bool {
-        self.fate == Fate::Safe
+    /// Whether a new reader may get `value`. For none without a gap, see `LOST_FIRST_VALUE`.
+    pub(super) fn allows(&self, value: Option<&String>, has_gap: bool) -> bool {
+        value == self.value.as_ref() || self.fate != Fate::Safe && (has_gap || value.is_none())
     }
 }
 

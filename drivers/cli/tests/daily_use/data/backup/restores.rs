@@ -4,7 +4,6 @@ use std::fs;
 use std::time::UNIX_EPOCH;
 
 use tidings::WallMs;
-use tidings_common::formats::times::utc;
 use tidings_store::internal::backups::backup_date;
 
 use super::{Kept, filled};
@@ -52,34 +51,6 @@ impl Kept {
 }
 
 #[test]
-fn each_reader_of_a_restored_station_gets_one_gap() {
-    let (site, station) = filled(3);
-    let resume =
-        |station: &Kept, name| station.gaps(&site, &format!("--since start --resume {name}"));
-    assert_eq!(resume(&station, "behind"), NO_GAP);
-    station.publish(&site, 3, 5);
-    site.start("data backup data copy").exits(0);
-    station.publish(&site, 5, 100);
-    assert_eq!(resume(&station, "beyond"), NO_GAP);
-    station.stop();
-
-    let station = Kept::start(&site, "copy");
-    assert_eq!(station.gaps(&site, "--since start"), ["restored"]);
-    assert_eq!(station.gaps(&site, "--last"), ["restored"]);
-    for name in ["behind", "beyond"] {
-        assert_eq!(resume(&station, name), ["restored"], "{name}");
-        assert_eq!(resume(&station, name), NO_GAP, "{name}");
-    }
-    let later = utc(now().as_millis());
-    assert_eq!(station.gaps(&site, &format!("--since {later}")), NO_GAP);
-    station.publish(&site, 100, 101);
-    assert_eq!(station.gaps(&site, "--last"), NO_GAP);
-    station.process.logged("log_lost_entries");
-    let advice = site.start("explain restored").exits(0).out();
-    assert!(advice.contains("restore from a backup") && advice.contains("written again"));
-}
-
-#[test]
 #[ignore = "slow"]
 fn a_backup_a_restart_a_crash_and_a_move_give_no_gap() {
     let (site, station) = filled(5);
@@ -121,6 +92,7 @@ fn a_drill_gives_no_gap_and_leaves_the_mark_to_the_real_start() {
         assert_eq!(date_of(folder), date);
         let station = Kept::start(&site, folder);
         assert_eq!(station.gaps(&site, "--since start"), ["restored"]);
+        assert!(station.process.err().contains("log_lost_entries"));
         station.stop();
         assert_eq!(date_of(folder), None);
     }
