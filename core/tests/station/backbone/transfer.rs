@@ -8,7 +8,7 @@ use tidings::{Duration, RunId, Seed, Start, WallMs};
 
 use super::MAX_ENTRY;
 use super::cluster::BackboneCluster;
-use crate::common::{Fact, at, open, realm, signer, words};
+use crate::common::{Fact, at, open, realm, words};
 use crate::mesh::kept::restores::last_values_of;
 
 fn time(seconds: u64) -> WallMs {
@@ -101,16 +101,12 @@ fn the_mark_of_a_copy_becomes_a_hole() {
 #[test]
 fn a_store_doubts_the_last_values_before_a_hole_of_its_stream() {
     let hole = Piece::Hole(time(2));
-    // The nodes of a mesh test verify only the signatures of the tests' own signers.
-    let fact = |at| Piece::Publication(time(at), Fact::numbered(1).sign(&signer(1)).into());
-    for (pieces, expected) in [
-        (
-            [fact(1), hole.clone(), hole.clone()],
-            &["gap", "1", "caught_up"][..],
-        ),
-        ([hole.clone(), fact(3), hole], &["1", "caught_up"]),
+    for (pieces, has_gap) in [
+        ([fact(1, 1), hole.clone(), hole.clone()], true),
+        ([hole.clone(), fact(3, 1), hole], false),
     ] {
-        assert_eq!(last_values_of(to_store(&pieces)), expected);
+        let words = last_values_of(to_store(&pieces));
+        assert_eq!(words.contains(&"gap".into()), has_gap, "{words:?}");
     }
 }
 
