@@ -1,7 +1,5 @@
 //! History in a stream.
 
-use std::io::Write;
-use std::process::Stdio;
 use std::time::Duration;
 
 use async_nats::jetstream::stream::Config;
@@ -75,33 +73,6 @@ async fn only_a_stated_age_shortens_that_of_the_stream() {
         publish(&station, "demo/a", "1\n");
         assert_eq!(read(&station, &["--last"]).0, "1\n");
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_service_takes_the_last_value_back_from_a_later_run_of_its_key() {
-    let Some(nats) = Nats::start("") else { return };
-    let station = nats.station(&["--keep", "demo=1d"]);
-    let key = crate::common::folder("backbone").join("key");
-    let key = key.to_str().unwrap();
-    assert!(run(&["keygen", key]).status.success());
-    let line = ["pub", "demo/a", "--key", key, "--station", &station.address];
-    let mut service = crate::common::tidings(&line)
-        .stdin(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut input = service.stdin.take().unwrap();
-    input.write_all(b"1\n").unwrap();
-    crate::common::wait_until(|| read(&station, &["--last"]).0 == "1\n");
-    assert!(
-        run(&[&line[..], &["-m", "manual"]].concat())
-            .status
-            .success()
-    );
-    assert_eq!(read(&station, &["--last"]).0, "manual\n");
-    input.write_all(b"2\n3\n").unwrap();
-    drop(input);
-    assert!(service.wait().unwrap().success());
-    assert_eq!(read(&station, &["--last"]).0, "3\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -34,14 +34,9 @@ impl Realm {
     }
 
     pub(crate) fn on(nats: Option<Nats>) -> Option<Self> {
-        Self::with_flags(nats, &[])
-    }
-
-    /// Every station gets the `flags`.
-    pub(crate) fn with_flags(nats: Option<Nats>, flags: &[&str]) -> Option<Self> {
         let (nats, folder) = (nats?, folder("realm"));
         let trust = run_in(&folder, "realm create demo realm.key");
-        let flags = [&["--trust", &trust, "--admit=members"], flags].concat();
+        let flags = ["--trust", &trust, "--admit=members"];
         let realm = Self {
             witness: Watched::start(&nats.url(), &flags),
             nats,

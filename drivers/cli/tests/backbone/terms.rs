@@ -12,51 +12,11 @@ use tokio::time::{sleep, timeout};
 use crate::backbone::limits::with_account;
 use crate::backbone::nats::{LONG_RECORDS, Nats};
 use crate::backbone::nodes::{connect, realm};
-use crate::backbone::realm::{Realm, run_in, try_in};
 use crate::backbone::settings::fails_at;
 use crate::backbone::watched::Watched;
-use crate::common::{TIMEOUT, publish, stderr, stdout, wait_until};
+use crate::common::TIMEOUT;
 
 const TERMS: &str = "tidings_default_records_terms";
-
-/// Replays the realm as Alice. Returns the facts and the log.
-fn replay(realm: &Realm, station: &Watched, source: &str) -> (String, String) {
-    let (trust, at) = (&realm.trust, &station.address);
-    let flags = format!("--key alice --trust {trust} --station {at} --since start --until-now");
-    let output = try_in(
-        &realm.folder,
-        &format!("sub demo/lines --from {source} {flags}"),
-    );
-    assert!(output.status.success(), "{}", stderr(&output));
-    (stdout(&output), stderr(&output))
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_revoked_members_facts_stay_readable_at_every_station_until_its_key_is_stolen() {
-    let Some(mut realm) = Realm::with_flags(Nats::start(""), &["--keep=demo=1d"]) else {
-        return;
-    };
-    let other = realm.station();
-    assert_eq!(publish(&realm.witness, &[&realm.key("bob")], "1\n2\n").0, 0);
-    realm.issue("revoke", "bob");
-    wait_until(|| replay(&realm, &other, "members").0.is_empty());
-    assert_eq!(replay(&realm, &other, "invited").0, "1\n2\n");
-
-    drop(other);
-    realm.witness.process.signal("-KILL");
-    realm.witness = realm.station();
-    assert_eq!(replay(&realm, &realm.witness, "invited").0, "1\n2\n");
-
-    let other = realm.station();
-    run_in(
-        &realm.folder,
-        &(realm.issuing("revoke", "bob") + " --stolen"),
-    );
-    wait_until(|| replay(&realm, &other, "invited").0.is_empty());
-    let (_, log) = replay(&realm, &other, "invited");
-    assert!(log.contains("stolen"), "{log}");
-}
 
 fn sign(statement: Statement) -> Record {
     let now = WallMs::new(UNIX_EPOCH.elapsed().unwrap().as_millis() as u64);

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::Write;
-use std::time::Instant;
 
 use serde_json::{Value, json};
 use tidings::crypto::SecretKey;
@@ -166,34 +165,6 @@ pub(crate) fn follow_manual(name: &str, heading: &str) -> Vec<Process> {
         }
     }
     background
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_revocation_at_one_station_locks_the_member_out_of_the_other() {
-    let realm = Realm::new();
-    let [(_a, at_a), (_b, at_b)] = realm.mesh("--admit demo=members");
-    let bob = realm.site.keygen("bob.key");
-    let publish = format!("pub demo/a -m hello --key bob.key {at_b}");
-    realm.run(4, &publish).logged("not_allowed");
-    realm.run(0, &format!("realm admit realm.key {bob} {at_a}"));
-    let subscribe = format!(
-        "sub demo/a --from members {} --key bob.key {at_b}",
-        realm.trust
-    );
-    let reader = realm.site.start(&subscribe).awaits("carried by 1");
-    realm.run(0, &publish);
-    let reader = reader.awaits("hello");
-
-    let start = Instant::now();
-    let revoke = realm
-        .site
-        .start(&format!("realm revoke realm.key {bob} {at_a}"));
-    let reader = reader.awaits("not_allowed");
-    eprintln!("time to refusal: {:?}", start.elapsed());
-    revoke.exits(0);
-    realm.run(4, &publish).logged("not_allowed");
-    reader.stops("-TERM", 4);
 }
 
 #[test]

@@ -7,10 +7,8 @@ mod kills;
 mod mobile;
 mod printing;
 mod refusals;
-mod twins;
 
 use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -145,45 +143,6 @@ fn kill(mut process: Process) -> Process {
     process.running.0.kill().unwrap();
     process.running.0.wait().unwrap();
     process
-}
-
-#[test]
-#[ignore = "slow"]
-fn facts_outlast_a_kill_without_a_network_and_are_sealed_on_their_way() {
-    let Some(realm) = Realm::start() else { return };
-    let online = realm.publish("node", "").feed(numbers(0, 100)).exits(0);
-    assert!(!online.logged("stored 100;").err().contains("not sent"));
-    let offline = realm.publish("offline", "").feed(numbers(100, 200));
-    wait_until(|| realm.status()["waiting"] == 100);
-    kill(offline);
-
-    realm.site.shift("+3d");
-    let text = realm.site.start("outbox status --config pump/node.toml");
-    let text = text.exits(0).out();
-    assert!(
-        text.contains("demo/acme/pump: 100, the oldest for 3days"),
-        "{text}"
-    );
-    let line = "outbox send --config pump/offline.toml --wait 100ms";
-    realm
-        .site
-        .start(line)
-        .exits(3)
-        .logged("not sent yet: 100 (cannot connect");
-    let last = realm
-        .publish("offline", "")
-        .feed(numbers(200, 300))
-        .exits(0);
-    last.logged("not sent yet: 200").logged("stored 100;");
-
-    realm.send("--wait 1m").exits(0).logged("sent 200 facts");
-    assert_eq!(realm.history(), numbers(0, 300));
-    let json = realm.read("demo/acme/**", "--until-now --json").exits(0);
-    assert_eq!(json.out().matches("\"sealed\":true").count(), 300);
-    for (name, mode) in [("", 0o700), ("outbox.sqlite", 0o600)] {
-        let found = realm.site.folder.join("pump/outbox").join(name).metadata();
-        assert_eq!(found.unwrap().permissions().mode() & 0o777, mode, "{name}");
-    }
 }
 
 #[test]

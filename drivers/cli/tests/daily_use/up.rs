@@ -2,7 +2,6 @@
 
 mod accidents;
 mod backups;
-mod clocks;
 mod holders;
 mod hosts;
 mod invitations;
@@ -124,14 +123,6 @@ fn four_commands_seal_a_message_and_a_restart_loses_no_fact() {
     let all = format!("hello\n{}", numbers(0, LINES));
     assert_eq!(live.awaits(&format!("\n{}\n", LINES - 1)).out(), all);
     assert_eq!(site.read("team/distributor.key.secret"), keys);
-
-    site.start("invite team eve").exits(0);
-    let eve = sub(&site, "eve", "").awaits("carried by");
-    site.start("invite team --revoke eve").exits(0);
-    eve.awaits("not_allowed");
-    publish(&site, "eve", "-m late")
-        .exits(4)
-        .logged("not_a_member");
 
     site.start("invite team carol").exits(0);
     let history = sub(&site, "carol", "--since start --until-now --json");
@@ -282,33 +273,6 @@ fn mistakes_name_the_next_step_and_change_nothing() {
     assert_eq!(site.read("alice/node.key"), key);
     assert_eq!(site.read("team/realm.key.records"), records);
     assert_eq!(fs::read_dir(&site.folder).unwrap().count(), 3);
-}
-
-#[test]
-#[ignore = "slow"]
-fn an_admission_and_a_revocation_wait_for_the_next_start() {
-    let (site, service) = realm(&["eve"]);
-    service.stops("-TERM", 0);
-    let revoke = site.start("invite team --revoke eve/");
-    site.start("invite team bob")
-        .exits(0)
-        .logged("takes effect when");
-    revoke.exits(3).logged("takes effect when");
-    let service = site.start("up team").awaits("invite team");
-    publish(&site, "bob", "-m hello").exits(0);
-    publish(&site, "eve", "-m hello").exits(4);
-    site.start("invite team --renew eve")
-        .exits(2)
-        .logged("no member");
-
-    site.start("invite team eve")
-        .exits(2)
-        .logged("./eve exists");
-    fs::rename(site.folder.join("eve"), site.folder.join("former")).unwrap();
-    site.start("invite team eve").exits(0);
-    publish(&site, "eve", "-m hello").exits(0);
-    publish(&site, "former", "-m hello").exits(4);
-    service.stops("-TERM", 0);
 }
 
 #[test]

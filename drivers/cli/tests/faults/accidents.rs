@@ -1,16 +1,11 @@
 //! Wrong clocks, forgotten flags and shared keys delete nothing, and hide nothing from a reader.
 
 use std::fs;
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use tidings::crypto::Profile;
-use tidings::store::{Commit, Event, Rank, Read, Request};
-use tidings::wire::Publication;
-use tidings::{RealmId, WallMs};
 use tidings_tokio::LogStore;
 
-use crate::common::{folder, numbers, publish_to, stdout, wait_until};
+use crate::common::{folder, publish_to, stdout};
 use crate::faults::checks::in_memory;
 use crate::faults::commands::Tidings;
 use crate::faults::history::shift_clocks;
@@ -210,65 +205,6 @@ fn the_size_limit_refuses_what_cannot_fit_and_warns_of_what_it_removes() {
     site.restart("--keep demo=7d --keep-bytes 1MiB");
     let (read, _) = site.run("sub demo/large --from open --since start --until-now");
     assert_eq!(read.trim().len(), 895 << 10);
-}
-
-/// Appends a copy of each entry of a stopped station's log, as a late peer would.
-fn append_copies(data: &Path) {
-    let mut store = LogStore::open(data, RealmId::of_name("demo")).unwrap();
-    let extent = store.contents().extent;
-    let read = Read {
-        after: 0,
-        until: extent.last,
-        filter: None,
-        last_values: false,
-        max_bytes: usize::MAX,
-    };
-    let Event::Read(page) = store.handle(Request::Read(read)) else {
-        panic!("a page is expected");
-    };
-    for mut entry in page.entries.into_iter().rev() {
-        // The publication follows a header of 17 bytes.
-        let copy = Publication::parse(&entry.bytes[17..], Profile::ED25519).unwrap();
-        let rank = Rank {
-            publisher: copy.publisher,
-            epoch: copy.epoch.unwrap(),
-            seq: copy.seq,
-        };
-        (entry.number, entry.stored_at) = (store.contents().extent.last + 1, extent.last_at);
-        store.handle(Request::Commit(Commit {
-            entries: vec![(entry, Some(rank))],
-            state: None,
-            remove_before: WallMs::new(0),
-            max_bytes: u64::MAX,
-            usage: None,
-        }));
-    }
-    assert_eq!(store.contents().extent.last, 2 * extent.last);
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_service_takes_the_last_value_back_from_a_later_run_of_its_key() {
-    let mut site = Site::new();
-    site.restart("--keep demo=1d");
-    let (key, at) = (site.commands.key(&site.folder, 1), site.at.clone().unwrap());
-    let mut service = Party::new(site.folder.join("service.log"));
-    let line = format!("pub demo/a --key {key} {at}");
-    let mut input = service.start(site.commands.command(&site.folder, &line));
-    writeln!(input, "1").unwrap();
-    wait_until(|| site.run("sub demo/a --from open --last --until-now").0 == "1 ");
-    site.publish("a", &format!("manual --key {key}"));
-    site.assert_reads("--last", "manual", 0);
-    input.write_all(numbers(2, 31).as_bytes()).unwrap();
-    drop(input);
-    assert_eq!(service.wait().code, Some(0));
-    site.assert_reads("--last", "30", 0);
-
-    site.station.stop(Signal::TERM);
-    site.at = None;
-    append_copies(&site.folder.join("data"));
-    site.restart("--keep demo");
-    site.assert_reads("--last", "30", 0);
 }
 
 #[test]

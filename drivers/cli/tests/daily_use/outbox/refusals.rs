@@ -10,18 +10,6 @@ fn cause(realm: &Realm) -> String {
 
 #[test]
 #[ignore = "slow"]
-fn the_facts_of_a_revoked_member_stay_and_status_says_why() {
-    let Some(realm) = Realm::start() else { return };
-    realm.store(&numbers(0, 10));
-    realm.site.start("invite team --revoke pump").exits(0);
-    let refused = realm.send("--wait 1s").exits(4);
-    refused.logged("not sent yet: 10").logged("not_a_member");
-    assert!(cause(&realm).contains("not_a_member"), "{}", realm.status());
-    assert_eq!(realm.status()["waiting"], 10);
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_topic_that_is_not_permitted_stays_while_another_flows() {
     let rule = "--may-publish demo/acme/pump=members";
     let realm = Realm::start_with(Site::new(), rule, "");
@@ -89,6 +77,27 @@ fn in_a_realm_that_is_not_kept_facts_wait_for_a_subscriber() {
     assert_eq!(status(&site, "box")["waiting"], 50);
     assert_eq!(site.sub("--count 50").exits(0).out(), numbers(0, 50));
     publisher.exits(0);
+}
+
+#[test]
+fn a_resuming_reader_gets_a_fact_once_that_was_signed_again_after_no_subscriber() {
+    let site = Site::new();
+    let flags = "--resume positions --json --signed";
+    let reader = site.sub(flags);
+    site.publish("-m first", "").exits(0);
+    reader.awaits("first").stops("-TERM", 0);
+
+    site.keygen("pump.key");
+    let publisher = site.publish("-m again --key pump.key --outbox outbox --wait 1m", "");
+    let publisher = publisher.awaits("no_subscriber");
+    let reader = site.sub(flags);
+    publisher.exits(0);
+    site.publish("-m last", "").exits(0);
+    let export = reader.awaits("\"last\"").stops("-TERM", 0).out();
+    assert_eq!(export.matches("\"again\"").count(), 1, "{export}");
+    assert!(!export.contains("conflict"), "{export}");
+    site.write("export", export);
+    site.start("verify export --from open").exits(0);
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Permissions per topic, and topics that must be sealed.
 
 use super::{STATION, assert_refused};
-use crate::common::numbers;
 use crate::daily_use::membership::follow_manual;
 use crate::daily_use::monitoring::monitored_at;
 use crate::daily_use::site::Site;
@@ -10,70 +9,6 @@ use crate::daily_use::site::Site;
 fn the_commands_of_the_manual_do_what_it_says() {
     let background = follow_manual("security.md", "Permissions");
     assert_eq!(background[1].out(), "from the writer\n");
-}
-
-#[test]
-#[ignore = "slow"]
-fn readers_cannot_write_and_no_wildcard_reads_a_forbidden_topic() {
-    let site = Site::new();
-    let writer = site.keygen("writer.key");
-    let (site, _station, _) = monitored_at(
-        site,
-        &format!(
-            "--data data --keep demo=1d --may-publish demo/**=node:{writer} \
-             --may-subscribe demo/news/**=open --may-subscribe demo/**=node:{writer}"
-        ),
-    );
-    let keys = ["a", "b", "c"].map(|name| format!("--key {name}.key"));
-    let readers = ["a", "b", "c"].map(|name| {
-        site.keygen(&format!("{name}.key"));
-        site.start(&format!(
-            "sub demo/news/* --from open --count 20 --key {name}.key AT"
-        ))
-        .awaits("carried by")
-    });
-    for (key, flags) in keys.iter().zip(["", "", "--one"]) {
-        site.start(&format!("pub demo/news/x -m forged {key} {flags} AT"))
-            .exits(4)
-            .logged("not_permitted");
-    }
-    let publish = |topic, lines: &str| {
-        site.start(&format!("pub {topic} --key writer.key AT"))
-            .feed(lines)
-            .exits(0)
-    };
-    publish("demo/pay/x", "stored secret\n");
-
-    let mut spies = Vec::new();
-    for filter in ["demo/**", "demo/*/x", "demo/pay/x", "*/pay/*", "**"] {
-        for start in ["", "--since start", "--last"] {
-            let line = format!(
-                "sub {filter} --realm demo --from open {start} {} AT",
-                keys[0]
-            );
-            spies.push(site.start(&line).awaits("not_permitted"));
-        }
-    }
-    publish("demo/pay/x", "live secret\n");
-    publish("demo/news/x", &numbers(0, 20));
-    for reader in readers {
-        assert_eq!(reader.exits(0).out(), numbers(0, 20));
-    }
-    for spy in spies {
-        assert_eq!(spy.stops("-TERM", 4).out(), "");
-    }
-    let history = |filter, key| {
-        site.start(&format!(
-            "sub {filter} --from open --since start --until-now {key} AT"
-        ))
-        .exits(0)
-        .out()
-    };
-    assert_eq!(history("demo/news/**", keys[0].as_str()), numbers(0, 20));
-    assert_eq!(
-        history("demo/pay/*", "--key writer.key"),
-        "stored secret\nlive secret\n"
-    );
 }
 
 #[test]

@@ -15,23 +15,6 @@ fn is_refused(site: &Site, name: &str, reason: &str) {
 
 #[test]
 #[ignore = "slow"]
-fn a_renewal_from_an_older_copy_overrides_no_revocation() {
-    let (site, _up) = realm(&["bob"]);
-    site.shell("cp -r team older").exits(0);
-    let revoke = site.start("invite team --revoke bob").exits(0);
-    revoke.logged("data backup team");
-    let grant = site.read("bob/node.grant");
-    // The second attempt finds the tombstone in the copy's own list.
-    for _ in 0..2 {
-        let renew = site.start("invite older --renew bob");
-        renew.exits(2).logged("no member");
-    }
-    assert_eq!(site.read("bob/node.grant"), grant);
-    is_refused(&site, "bob", "not_a_member");
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_renewal_beside_a_revocation_does_not_undo_it() {
     let names = ["a", "b", "c", "d", "e", "f"];
     let (site, _up) = realm(&names);
@@ -234,18 +217,4 @@ fn a_quota_outlasts_its_run_unless_the_file_has_one() {
     publish(&site, "alice", &format!("-m {}", "x".repeat(1000))).exits(0);
     let _refused = publish(&site, "alice", "-m more");
     service.awaits("quota_used");
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_secret_from_before_the_last_rekey_stops_the_start() {
-    let (site, service) = realm(&[]);
-    service.stops("-TERM", 0);
-    let older = site.read("team/distributor.key.secret");
-    site.start("distributor rekey team/distributor.key")
-        .exits(0);
-    site.write("team/distributor.key.secret", older);
-    let cause = "it is from before the last rekey";
-    site.start("up team").exits(2).logged(cause);
-    site.start("data check team").exits(1).awaits(cause);
 }

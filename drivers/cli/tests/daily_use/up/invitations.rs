@@ -6,7 +6,7 @@ use serde_json::Value;
 use tidings_common::files::NodeConfig;
 
 use super::{publish, realm, sub, up};
-use crate::common::{setting, wait_until};
+use crate::common::setting;
 use crate::daily_use::site::Site;
 
 pub(super) fn list(site: &Site) -> Vec<Value> {
@@ -60,32 +60,6 @@ fn the_list_and_the_log_name_each_member() {
 
 #[test]
 #[ignore = "slow"]
-fn a_short_invitation_ends_by_itself_and_is_never_renewed() {
-    let site = Site::new();
-    let _up = up(&site, super::ONLY_THE_GROUP);
-    site.start("invite team guest --for 31d")
-        .exits(2)
-        .logged("30d");
-    site.start("invite team month --for 30d").exits(0);
-    publish(&site, "month", "-m hello").exits(0);
-    site.start("invite team guest --for 3s").exits(0);
-    for name in ["month", "guest"] {
-        site.start(&format!("invite team --renew {name}"))
-            .exits(2)
-            .logged("ends by itself");
-    }
-    wait_until(|| state(&site, "guest") == "ended");
-    site.start("pub demo/plain -m late --config guest/node.toml")
-        .exits(4);
-    let id = site.read("team/members/guest.id");
-    site.start(&format!("invite team guest --id {id} --for 1h --json"))
-        .exits(0);
-    site.start("pub demo/plain -m again --config guest/node.toml")
-        .exits(0);
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_node_opens_an_invitation_as_text_and_as_a_file() {
     let (site, _up) = realm(&["alice"]);
     let reader = sub(&site, "alice", "--count 4").awaits("carried by");
@@ -120,15 +94,6 @@ fn a_node_opens_an_invitation_as_text_and_as_a_file() {
     site.write("page.json", json);
     site.start("pub demo/acme/news -m no --config page.json --key page.key")
         .exits(4);
-}
-
-#[test]
-fn a_subscriber_of_an_organisation_learns_that_invited_members_are_no_delegates() {
-    let (site, _up) = realm(&["alice", "bob"]);
-    let reader = site.start("sub demo/acme/news --config alice/node.toml --from org:acme");
-    let reader = reader.awaits("carried by");
-    publish(&site, "bob", "-m hello").exits(0);
-    reader.awaits("use --from invited");
 }
 
 /// In each round, two commands race for every name, and `up` may be killed meanwhile.

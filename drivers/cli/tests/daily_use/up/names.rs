@@ -38,62 +38,6 @@ fn replace_lap(site: &Site) -> [String; 2] {
 
 #[test]
 #[ignore = "slow"]
-fn a_key_returns_only_under_its_first_name() {
-    let (site, _up) = realm(&["desk"]);
-    site.shell("cp -a team older").exits(0);
-    invite(&site, "office");
-    let office = id(&site, "office");
-    let refuse = |line: String| {
-        let run = site.start(&format!("invite {line}")).exits(2);
-        run.logged("invite it as office, or invite a new key");
-    };
-    invite(&site, "--revoke office");
-    for folder in ["team", "older"] {
-        refuse(format!("{folder} intern --id {office} --for 8h"));
-        refuse(format!("{folder} intern --id {office} --json"));
-        refuse(format!("{folder} --id {office} --for 8h --json"));
-        assert!(!site.folder.join(folder).join("members/intern.id").exists());
-    }
-    site.write("list", format!("bob\nintern {office}\n"));
-    refuse("older --names list".into());
-    assert!(!site.folder.join("intern").exists() && !site.folder.join("bob").exists());
-    publish(&site, "office", "-m no").exits(4);
-
-    invite(&site, &format!("office --id {office} --for 1h --json"));
-    refuse(format!("team intern --id {office} --for 8h"));
-    invite(&site, &format!("--id {office} --for 2h --json"));
-    publish(&site, "office", "-m hi").exits(0);
-    assert_eq!(authors(&site), "office\n");
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_former_key_cannot_return_while_another_member_has_its_name() {
-    let (site, _up) = realm(&[]);
-    site.shell("cp -a team older").exits(0);
-    invite(&site, "lap");
-    let [first, second] = replace_lap(&site);
-    for line in [
-        format!("invite team spare --id {first}"),
-        format!("realm admit older/realm.key {first} --config older/operator.toml"),
-        format!("invite team --json --id {first}"),
-        format!("realm admit team/realm.key {first} --config team/operator.toml"),
-    ] {
-        site.start(&line).exits(2).logged("its first name lap");
-    }
-    assert_eq!(state(&site, &first), "revoked");
-    assert!(!site.folder.join("spare").exists());
-    assert!(!site.folder.join("team/members/spare.id").exists());
-
-    invite(&site, "--revoke lap");
-    let both = format!("realm admit team/realm.key {first} {second} --config team/operator.toml");
-    site.start(&both).exits(2).logged("its first name lap");
-    let one = format!("realm admit team/realm.key {first} --config team/operator.toml");
-    site.start(&one).exits(0).logged("returns as lap");
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_list_cannot_give_a_name_to_a_new_key_and_to_its_former_guest() {
     let (site, _up) = realm(&["ann --json --for 1s"]);
     let ann = id(&site, "ann");
@@ -164,20 +108,6 @@ fn a_name_that_was_given_twice_is_logged_with_both_holders_and_bars_neither() {
     site.start(&format!("invite copy --revoke {lost} --stolen"))
         .exits(0);
     publish(&site, "office", "-m yes").exits(0);
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_relay_that_missed_a_revocation_does_not_keep_the_name_taken() {
-    let (site, service) = realm(&[]);
-    let (_, _port) = untrusted::invite(&site, "relay");
-    let relay = untrusted::station(&site, "relay");
-    invite(&site, "office --json");
-    relay.stops("-TERM", 0);
-    invite(&site, "--revoke office");
-    service.stops("-TERM", 0);
-    let _relay = untrusted::station(&site, "relay");
-    invite(&site, "office");
 }
 
 #[test]

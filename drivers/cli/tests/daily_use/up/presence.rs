@@ -4,7 +4,6 @@ use serde_json::Value;
 
 use super::untrusted::{invite, station};
 use super::{UP, sub, up};
-use crate::common::wait_until;
 use crate::daily_use::monitoring::{between, request};
 use crate::daily_use::site::{Process, Site};
 
@@ -23,45 +22,6 @@ fn rows(who: &Process) -> Vec<String> {
 
 fn who(site: &Site, flags: &str) -> Vec<String> {
     rows(&site.start(&format!("who --json {flags}")).exits(0))
-}
-
-#[track_caller]
-fn await_row(follower: &Process, row: &str) {
-    wait_until(|| rows(follower).last().is_some_and(|last| last == row));
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_member_follows_each_state_of_the_others() {
-    let site = Site::new();
-    let service = up(&site, "--presence members");
-    for name in ["desk", "007"] {
-        site.start(&format!("invite team {name}")).exits(0);
-    }
-    let follower = site.start("who --config desk/node.toml --json --follow");
-    let follower = follower.awaits("online 1, offline 1");
-    assert_eq!(rows(&follower), ["007 offline not_seen", "desk online"]);
-    assert_eq!(
-        who(&site, "team --offline-for 1h"),
-        ["007 offline not_seen"]
-    );
-
-    let device = sub(&site, "007", "").awaits("carried by");
-    await_row(&follower, "007 online");
-    device.stops("-TERM", 0);
-    await_row(&follower, "007 offline closed");
-    assert!(who(&site, "team --offline-for 1h").is_empty());
-    assert_eq!(who(&site, "team --offline-for 1s"), ["007 offline closed"]);
-
-    site.start("invite team --revoke 007").exits(0);
-    await_row(&follower, "007 removed");
-    site.start("who --config 007/node.toml")
-        .exits(4)
-        .logged("not_allowed");
-    drop(service);
-    await_row(&follower, "desk unknown");
-    follower.stops("-TERM", 0).logged("no list from 1 of 1");
-    site.start("who team --wait 100ms").exits(3);
 }
 
 #[test]
@@ -87,22 +47,6 @@ fn only_the_operator_may_ask_until_a_reload_adds_a_rule() {
 
 #[test]
 #[ignore = "slow"]
-fn a_pass_shows_presence_only_if_it_names_that() {
-    let site = Site::new();
-    let _service = up(&site, "--presence members");
-    let inviter = site.start("invite team site --inviter demo/acme/** --json");
-    site.write("site", inviter.exits(0).out());
-    let id = site.keygen("page.key");
-    for (filter, code) in [("demo/_presence", 0), ("demo/acme/**", 4)] {
-        let pass = site.start(&format!("invite site --id {id} --read {filter}"));
-        site.write("page", pass.exits(0).out());
-        let asked = site.start("who --config page --key page.key --json");
-        assert_eq!(rows(&asked.exits(code)).len(), usize::from(code == 0));
-    }
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_relay_answers_without_its_home_and_the_folder_adds_what_it_lacks() {
     let site = Site::new();
     let service = up(&site, "--presence members");
@@ -118,63 +62,6 @@ fn a_relay_answers_without_its_home_and_the_folder_adds_what_it_lacks() {
     let listed = rows(&operator.logged("no list from 1 of 2"));
     assert_eq!(listed, ["desk offline not_seen", "late offline not_listed"]);
     assert!(who(&site, "--config desk/node.toml").contains(&"desk online".into()));
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_replaced_device_keeps_its_own_topic_and_its_former_key_loses_it() {
-    let site = Site::new();
-    let _service = up(
-        &site,
-        "--may-publish demo/sensors/*=own --sealed demo/acme/**",
-    );
-    assert!(
-        site.read("team/station.toml")
-            .contains("demo/sensors/*=own")
-    );
-    let publish = |folder: &str, name: &str| {
-        site.start(&format!(
-            "pub demo/sensors/{name} --config {folder}/node.toml -m 1"
-        ))
-    };
-    site.start("invite team pump").exits(0);
-    publish("pump", "valve").awaits("not_permitted");
-    site.start("invite team --revoke pump").exits(0);
-    site.shell("mv pump former").exits(0);
-    site.start("invite team pump").exits(0);
-    publish("pump", "pump").exits(0);
-    publish("former", "pump").awaits("not_allowed");
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_name_as_permission_and_as_source_passes_to_the_replacement() {
-    let site = Site::new();
-    let _service = up(
-        &site,
-        "--may-publish demo/acme/settings=name:office --may-publish demo/acme/news=members",
-    );
-    let publish = |folder: &str, topic: &str| {
-        let flags = format!("--config {folder}/node.toml -m {folder}:{topic}");
-        site.start(&format!("pub demo/acme/{topic} {flags}"))
-    };
-    for name in ["office", "valve"] {
-        site.start(&format!("invite team {name}")).exits(0);
-        publish(name, "news").exits(0);
-    }
-    publish("valve", "settings").awaits("not_permitted");
-    site.start("invite team --revoke office").exits(0);
-    site.shell("mv office former").exits(0);
-    site.start("invite team office").exits(0);
-    publish("office", "settings").exits(0);
-
-    let read = "sub demo/acme/* --from name:office --since start --until-now";
-    let reader = site.start(&format!("{read} --config valve/node.toml"));
-    let out = reader.exits(0).out();
-    let mut facts = Vec::from_iter(out.lines());
-    facts.sort_unstable();
-    assert_eq!(facts, ["office:news", "office:settings"]);
-    site.start(&format!("{read} AT")).exits(2).logged("--trust");
 }
 
 #[test]

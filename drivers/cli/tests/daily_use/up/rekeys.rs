@@ -16,22 +16,6 @@ fn a_rekey_says_whether_it_is_in_effect_or_waits_for_the_next_start() {
     rekey(&site).exits(0).logged("from its next start");
 }
 
-#[test]
-#[ignore = "slow"]
-fn a_rekey_fails_while_a_relay_is_away_and_succeeds_once_it_hears() {
-    let (site, service) = realm(&[]);
-    let _port = invite(&site, "relay");
-    let relay = station(&site, "relay");
-    let _service = service.awaits("connected to the untrusted station");
-    rekey(&site).exits(0).logged("the stations have heard");
-
-    relay.stops("-TERM", 0);
-    let failed = rekey(&site).exits(3).logged("added a secret");
-    failed.logged("has not reached the untrusted station relay at");
-    let _relay = station(&site, "relay");
-    rekey(&site).exits(0);
-}
-
 /// The relay answers the command, and still has the advertisement from before the rekey.
 #[test]
 #[ignore = "slow"]

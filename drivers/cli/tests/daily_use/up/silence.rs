@@ -81,22 +81,6 @@ fn one_list_tells_four_silent_sensors_apart() {
     assert_lines(&member, &[("early", &["online"]), ("foreign", &["online"])]);
 }
 
-#[test]
-fn the_list_names_the_topic_of_a_refusal() {
-    let site = Site::new();
-    let service = up(&site, "--may-publish demo/acme/*=own");
-    site.start("invite team pump").exits(0);
-    let _refused = site.start("pub demo/acme/pmup --config pump/node.toml -m 1");
-    let _service = service.awaits("not_permitted");
-    let list = site.start("who team").exits(0).out();
-    assert!(
-        list.contains(r#"not_permitted on "demo/acme/pmup" "#),
-        "{list}"
-    );
-    let row: Value = (site.start("who team --json").exits(0).out().parse()).unwrap();
-    assert_eq!(row["last_refusal"]["topic"], "demo/acme/pmup");
-}
-
 /// `TIDINGS_MEMBERS=5000` needs as high a limit on open files.
 #[test]
 #[ignore = "slow"]

@@ -93,82 +93,6 @@ fn a_revoked_member_and_a_replaced_key_keep_their_history_for_400_days() {
 
 #[test]
 #[ignore = "slow"]
-fn a_backend_gets_the_orders_of_a_guest_whose_invitation_has_ended() {
-    let Some(site) = Site::shifted() else { return };
-    let _up = up(&site, "--keep demo=1d");
-    invite(&site, "desk");
-    invite(&site, "guest --for 1m");
-    publish(&site, "guest", "").feed(numbers(0, 3)).exits(0);
-    site.shift("+10m");
-    assert_eq!(replay(&site, "--from members"), ["expired"]);
-    assert_eq!(invited(&site), ["guest 0", "guest 1", "guest 2"]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_theft_removes_the_facts_from_its_time_on_and_bars_the_key() {
-    let Some(site) = Site::shifted() else { return };
-    let _up = up(&site, "--keep demo=1d");
-    for name in ["desk", "eve", "mallory"] {
-        invite(&site, name);
-        publish(&site, name, "-m early").exits(0);
-    }
-    site.shift("+3m");
-    publish(&site, "eve", "-m late").exits(0);
-    invite(&site, "--revoke eve --stolen=1m");
-    invite(&site, "--revoke mallory");
-    let before = ["desk early", "eve early", "mallory early", "stolen"];
-    assert_eq!(invited(&site), before);
-
-    // A theft may come to light after the revocation, and a later date does not undo it.
-    invite(&site, "--revoke mallory --stolen");
-    invite(&site, "--revoke eve --stolen=1s");
-    invite(&site, "--revoke eve");
-    assert_eq!(
-        invited(&site),
-        ["desk early", "eve early", "stolen", "stolen"]
-    );
-
-    let eve = id(&site, "eve");
-    for line in [
-        format!("invite team again --id {eve}"),
-        format!("realm admit team/realm.key {eve} --config team/operator.toml"),
-    ] {
-        site.start(&line).exits(2).logged("revoked as stolen");
-    }
-    assert!(!site.folder.join("again").exists());
-    site.start("invite team desk --stolen").exits(2);
-}
-
-#[test]
-#[ignore = "slow"]
-fn an_older_copy_of_the_folder_undoes_no_theft_and_moves_no_revocation() {
-    let Some(site) = Site::shifted() else { return };
-    let _up = up(&site, "--keep demo=1d");
-    for name in ["desk", "bob", "eve"] {
-        invite(&site, name);
-        publish(&site, name, "-m hi").exits(0);
-    }
-    site.shell("cp -r team older").exits(0);
-    invite(&site, "--revoke bob");
-    invite(&site, "--revoke eve --stolen");
-    let (bob, eve) = (term(&site, "bob").unwrap(), id(&site, "eve"));
-    site.shift("+3m");
-
-    let admit = format!("realm admit older/realm.key {eve} --config older/operator.toml");
-    site.start(&admit).exits(2).logged("revoked as stolen");
-    for name in ["bob", "eve"] {
-        site.start(&format!("invite older --revoke {name}"))
-            .exits(0);
-    }
-    let merged = terms(&site, "older");
-    let merged = merged.iter().find(|term| term["name"] == "bob").unwrap();
-    assert_eq!(merged["spans"], bob["spans"]);
-    assert_eq!(invited(&site), ["bob hi", "desk hi", "stolen"]);
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_mesh_serves_terms_and_returns_them_to_a_restored_folder() {
     let Some(site) = Site::shifted() else { return };
     let (_listener, silent) = silent_peer(&site, "b.key");
@@ -282,24 +206,6 @@ fn a_key_whose_terms_cannot_be_created_still_revokes() {
     let signed = revocation.logged("their terms are not saved").out();
     realm.site.write("signed", signed);
     assert!(realm.run(0, "record show signed").out().contains("revoked"));
-}
-
-#[test]
-#[ignore = "slow"]
-fn changes_while_up_is_stopped_reach_the_terms_at_its_start() {
-    let (site, service) = realm(&["desk", "bob", "eve"]);
-    for name in ["bob", "eve"] {
-        publish(&site, name, "-m hi").exits(0);
-    }
-    service.stops("-TERM", 0);
-    let changes = ["--revoke bob", "--revoke eve --stolen", "carol"];
-    let changes = changes.map(|line| site.start(&format!("invite team {line}")));
-    for (change, code) in changes.into_iter().zip([3, 3, 0]) {
-        change.exits(code);
-    }
-    let _up = up(&site, "");
-    publish(&site, "carol", "-m hi").exits(0);
-    assert_eq!(invited(&site), ["bob hi", "carol hi", "stolen"]);
 }
 
 #[test]

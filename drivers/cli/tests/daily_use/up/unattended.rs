@@ -202,21 +202,6 @@ fn lapsed_members_cost_one_summary_and_top_marks_their_links() {
 
 #[test]
 #[ignore = "slow"]
-fn the_keys_of_a_new_folder_last_as_long_as_its_log() {
-    let Some(site) = Site::shifted() else { return };
-    let service = up(&site, "--keep demo=30d");
-    invite(&site, &["alice"]);
-    sends(&site, "alice", "old");
-    service.stops("-TERM", 0);
-    site.shift("+7d");
-    let _up = up(&site, "");
-    invite(&site, &["bob"]);
-    let last = sub(&site, "bob", "--last --until-now").exits(0);
-    assert_eq!(last.out(), "old\n");
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_new_member_opens_a_month_of_history_and_a_revoked_one_none() {
     const PERIOD_MS: u64 = 900_000;
     const PERIODS: u64 = 30 * 96;

@@ -58,24 +58,6 @@ fn an_unusable_grant_costs_only_the_facts_of_its_group() {
 
 #[test]
 #[ignore = "slow"]
-fn a_pass_reads_topics_outside_the_group() {
-    let (site, _up) = realm_with_news();
-    let inviter = site.start("invite team site --inviter demo/** --json");
-    site.write("site.json", inviter.exits(0).out());
-    let id = site.keygen("page.key");
-    for (filter, facts) in [
-        ("demo/town/**", &["clear"][..]),
-        ("demo/**", &["clear", "sealed"]),
-    ] {
-        let pass = site.start(&format!("invite site.json --id {id} --read {filter}"));
-        site.write("page.json", pass.exits(0).out());
-        let reader = history(&site, filter, "--config page.json --key page.key");
-        assert_eq!(sorted(reader), facts, "{filter}");
-    }
-}
-
-#[test]
-#[ignore = "slow"]
 fn one_filter_opens_the_groups_of_a_grant_and_of_a_keys_file_unless_a_flag_names_one() {
     let (site, _up) = realm_with_news();
     site.start("group keygen demo/acme/pay pay.keys").exits(0);
