@@ -124,6 +124,8 @@ fn an_evicting_log_takes_everything_and_names_the_member_that_filled_it(
 fn a_lower_age_warns_and_gives_a_gap_for_what_it_removes(cell: &mut Cell) -> Outcome {
     let realm = &mut cell.open("", &["shop"])?;
     realm.leave_a_reader_behind()?;
+    // On a backbone, a station can still serve an expired order that it has read in time.
+    realm.shell.must("sleep 2")?;
     realm.change_settings("--keep demo=2s")?;
     realm.await_log(realm.front(), "the shorter age removes", "")?;
     realm.serving().try_for_each(|host| realm.await_gap(host))
