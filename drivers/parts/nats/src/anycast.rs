@@ -215,6 +215,8 @@ async fn send_fillers(client: &Client, subject: String) {
         }
         sleep(Duration::from_millis(2)).await;
     }
+    // A busy server may still be delivering them. No sender waits any longer for its answer.
+    sleep(ANSWER_TIMEOUT).await;
 }
 
 /// Passes the requests for one filter to the station, until the sender of `stop` is dropped.
