@@ -13,12 +13,13 @@ use std::time::Duration;
 
 use async_nats::{Client, Message, RequestErrorKind, Subscriber};
 use bytes::Bytes;
-use futures_util::StreamExt;
+use futures_util::{FutureExt, StreamExt};
 use tidings::backbone::Unrouted;
 use tidings::code::PublishRefusal;
 use tidings::{NodeId, RealmId};
 use tidings_tokio::StationHandle;
 use tokio::sync::oneshot;
+use tokio::task::coop::unconstrained;
 use tokio::time::{sleep, timeout};
 
 use crate::link::Link;
@@ -36,9 +37,9 @@ pub(crate) const UNROUTED: &str = "unrouted";
 /// That spares the inboxes of short-lived nodes the fillers of `finish`.
 const BUSY: u64 = 16;
 /// How many further messages a busy subscription takes when it ends.
-const LAST_MESSAGES: u64 = 128;
-/// The fillers in one burst, and the most bursts. The other stations of the queue get their share.
-const FILLERS: (usize, usize) = (32, 128);
+const LAST_MESSAGES: u64 = 256;
+/// The fillers in one burst. The other stations of the queue get their share.
+const FILLERS: usize = 16;
 const ROUTED: &str = "routed";
 const NO_SUBSCRIBER: &str = "no_subscriber";
 
@@ -182,15 +183,25 @@ impl Interest {
         let (Some(mut requests), client) = (self.requests, &self.session.client) else {
             return;
         };
+        let is_busy = self.taken >= BUSY;
         // After a reconnection, the server has counted from zero again.
-        if self.taken >= BUSY
+        if is_busy
+            && timeout(ANSWER_TIMEOUT, self.session.echo()).await.is_ok()
             && self.connects == connects(client)
-            && (requests.unsubscribe_after(self.taken + LAST_MESSAGES).await).is_ok()
         {
-            let mut filled = pin!(send_fillers(client, self.subject.replace(['*', '>'], "00")));
+            // The count must be current, because another station's fillers may have arrived.
+            let queued = || unconstrained(requests.next()).now_or_never().flatten();
+            let backlog = Vec::from_iter(std::iter::from_fn(queued));
+            let last = self.taken + backlog.len() as u64 + LAST_MESSAGES;
+            requests.unsubscribe_after(last).await.ok();
+            for request in backlog {
+                answer(station, client, request).await;
+            }
+            let fillers = send_fillers(&self.session, self.subject.replace(['*', '>'], "00"));
+            let mut filled = pin!(timeout(ANSWER_TIMEOUT, fillers));
             while let Some(request) = tokio::select! {
                 request = requests.next() => request,
-                () = &mut filled => None,
+                _ = &mut filled => None,
             } {
                 answer(station, client, request).await;
             }
@@ -207,16 +218,16 @@ fn connects(client: &Client) -> u64 {
     client.statistics().connects.load(Ordering::Relaxed)
 }
 
-async fn send_fillers(client: &Client, subject: String) {
-    let (burst, bursts) = FILLERS;
-    for _ in 0..bursts {
-        for _ in 0..burst {
-            client.publish(subject.clone(), Bytes::new()).await.ok();
+/// Sends one burst in each round trip, so that few fillers are ever in flight.
+async fn send_fillers(session: &Session, subject: String) {
+    loop {
+        for _ in 0..FILLERS {
+            let filler = session.client.publish(subject.clone(), Bytes::new());
+            filler.await.ok();
         }
-        sleep(Duration::from_millis(2)).await;
+        session.echo().await;
+        sleep(Duration::from_millis(1)).await;
     }
-    // A busy server may still be delivering them. No sender waits any longer for its answer.
-    sleep(ANSWER_TIMEOUT).await;
 }
 
 /// Passes the requests for one filter to the station, until the sender of `stop` is dropped.
