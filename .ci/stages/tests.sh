@@ -29,6 +29,25 @@ faults() {
     done
 }
 
+# The table of promises, with the command in each layout.
+layouts() {
+    play_cells stories::promises:: --skip ::relay_on_ --skip promises::clients::
+}
+
+# The same table, with the relay inside a program on each driver.
+hosts() {
+    play_cells ::relay_on_
+}
+
+# play_cells FILTER...: a cell mostly waits, so many run at once.
+play_cells() {
+    need faketime nats-server
+    cargo test --locked --workspace --no-run -q # the cells run examples
+    cargo test --locked --workspace --test cli -- --ignored --test-threads 16 "$@" |
+        tee "$target/cells.log"
+    grep -q '^test stories::promises::' "$target/cells.log"
+}
+
 # One short story of accidents for each layout, and those that have found a fault.
 stories() {
     need faketime nats-server

@@ -77,6 +77,8 @@ impl Layout for Alone {
 pub(super) struct Relay(pub(super) &'static str);
 
 pub(super) const RELAY: Relay = Relay("tidings station --reload --config");
+pub(super) const ON_TOKIO: Relay = Relay("hosted_relay tokio");
+pub(super) const ON_MIO: Relay = Relay("hosted_relay mio");
 
 impl Layout for Relay {
     fn hosts(&self) -> &'static [&'static str] {

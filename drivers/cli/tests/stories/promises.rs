@@ -10,10 +10,12 @@ macro_rules! promises {
     ($($rows:tt)*) => {
         table! {
             {
-                alone: "the stage `promises` plays it" => &layouts::Alone,
-                relay: "the stage `promises` plays it" => &layouts::RELAY,
-                mesh: "the stage `promises` plays it" => &layouts::Mesh,
-                backbone: "the stage `promises` plays it" => &layouts::Backbone,
+                alone: "the stage `layouts` plays it" => &layouts::Alone,
+                relay: "the stage `layouts` plays it" => &layouts::RELAY,
+                mesh: "the stage `layouts` plays it" => &layouts::Mesh,
+                backbone: "the stage `layouts` plays it" => &layouts::Backbone,
+                relay_on_tokio as relay: "the stage `hosts` plays it" => &layouts::ON_TOKIO,
+                relay_on_mio as relay: "the stage `hosts` plays it" => &layouts::ON_MIO,
             }
             $($rows)*
         }
@@ -21,13 +23,14 @@ macro_rules! promises {
 }
 
 /// Takes columns, each with the reason why `cargo test` ignores it and with a [`Column`], and then
-/// rows. An excuse for a column that does not exist fails to compile.
+/// rows. A column `NEW as OLD` shares the excuses of `OLD`. An excuse for a column that does not
+/// exist fails to compile.
 macro_rules! table {
     ($columns:tt $($row:ident $(except { $($column:ident: $excuse:expr),+ $(,)? })?),+ $(,)?) => {
         $(table!(@row $row $columns [$($($column: $excuse),+)?]);)+
     };
     (
-        @row $row:ident { $($name:ident: $why:literal => $value:expr,)+ }
+        @row $row:ident { $($name:ident $(as $like:ident)?: $why:literal => $value:expr,)+ }
         [$($column:ident: $excuse:expr),*]
     ) => {
         mod $row {
@@ -47,7 +50,7 @@ macro_rules! table {
                 #[test]
                 #[ignore = $why]
                 fn $name() {
-                    match excuse(&Name::$name) {
+                    match excuse(&Name::$name)$(.or_else(|| excuse(&Name::$like)))? {
                         Some(excuse) => excuse.check(),
                         None => $crate::stories::promises::Column::play($value, super::$row),
                     }

@@ -59,6 +59,7 @@ impl Shell {
                 command.or_else(|| Some(env!("CARGO_BIN_EXE_tidings").into())),
             ),
             ("settings", view.or_else(|| Some(example("settings")))),
+            ("hosted_relay", Some(example("hosted_relay"))),
             ("tidings-release", named("TIDINGS_STORY_RELEASE")),
         ] {
             path.iter()
