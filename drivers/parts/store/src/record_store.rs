@@ -271,6 +271,8 @@ impl RecordStoreError {
             redb::Error::Io(error) if !matches!(error.kind(), InvalidData | UnexpectedEof) => {
                 Self::Io(error)
             }
+            // The file is intact, and `write` opens it again.
+            redb::Error::PreviousIo => Self::Io(io::Error::other("an earlier write has failed")),
             other => Self::Damaged(other.to_string()),
         }
     }

@@ -114,6 +114,7 @@ fn a_restore_onto_a_full_disk_gives_one_gap(cell: &mut Cell) -> Outcome {
     shell.must(&format!("prlimit --pid {id} --fsize=unlimited:"))?;
     witness.write(&realm, "later")?;
     assert_eq!(await_text("\"later\"")?.gaps(), RESTORED);
+    assert!(!full.err().contains("damaged"), "{}", full.err());
     shell.stop("full", full);
     witness.check(&mut realm).map(drop)
 }
