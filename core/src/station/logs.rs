@@ -37,7 +37,6 @@ pub use self::kept::{LogReader, LogWriter};
 pub(super) use self::output::{Output, OutputCounts};
 pub use self::piece::Piece;
 pub(super) use self::rings::Rings;
-pub(super) use self::room::Room;
 use self::usage::Usage;
 use crate::api::limits::{MemoryReport, StationLimits};
 use crate::backbone::Request;

@@ -429,6 +429,7 @@ impl KeptLog {
         self.sources.handle_timeout(now);
         self.readers.handle_timeout(now.mono);
         if self.check_at.take_if(|at| *at <= now.mono).is_some() {
+            effects.extend(self.report_room());
             if self.check_clock(now) {
                 effects.push(Effect::Report(ClockJumped, EXPIRY_HELD));
             }

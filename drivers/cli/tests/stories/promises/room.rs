@@ -89,7 +89,7 @@ fn a_full_log_stays_unhealthy_until_more_room_lets_an_outbox_continue(cell: &mut
     })?;
     let cause = await_health(&realm.monitor()?, " 503 ")?;
     assert!(cause.contains("full"), "{cause}");
-    realm.await_log(realm.front(), "full", "")?;
+    realm.await_log(realm.front(), "_full", "")?;
     assert!(!realm.logs().contains("--keep-full"));
 
     realm.change_settings("--keep-bytes 8MiB")?;
