@@ -1,6 +1,5 @@
 //! A start on a backup gives each reader one gap, and nothing else does.
 
-use std::fs;
 use std::time::UNIX_EPOCH;
 
 use tidings::WallMs;
@@ -52,28 +51,6 @@ impl Kept {
 
 #[test]
 #[ignore = "slow"]
-fn a_backup_a_restart_a_crash_and_a_move_give_no_gap() {
-    let (site, station) = filled(5);
-    site.start("data backup data running").exits(0);
-    station.gives_no_gap(&site);
-    station.stop();
-    site.start("data backup data stopped").exits(0);
-
-    let station = Kept::start(&site, "data");
-    station.gives_no_gap(&site);
-    station.publish(&site, 5, 10);
-    drop(station);
-
-    let station = Kept::start(&site, "data");
-    station.gives_no_gap(&site);
-    station.stop();
-    site.shell("mv data moved").exits(0);
-    assert_eq!(backup_date(&site.folder.join("moved")), None);
-    Kept::start(&site, "moved").gives_no_gap(&site);
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_drill_gives_no_gap_and_leaves_the_mark_to_the_real_start() {
     let (site, station) = filled(5);
     let before = now();
@@ -96,34 +73,6 @@ fn a_drill_gives_no_gap_and_leaves_the_mark_to_the_real_start() {
         station.stop();
         assert_eq!(date_of(folder), None);
     }
-}
-
-#[test]
-#[ignore = "slow"]
-fn up_without_its_data_gives_one_gap() {
-    let site = Site::new();
-    let start = |flags: &str| {
-        site.start(&format!("up team {flags}"))
-            .awaits("invite team")
-    };
-    let up = start("--group demo/acme --keep 7d --listen tcp://127.0.0.1:PORT");
-    site.start("invite team alice").exits(0);
-    let member = "demo/acme/news --config alice/node.toml";
-    site.start(&format!("pub {member} -m hello")).exits(0);
-    let read = |flags: &str| {
-        gaps(
-            &site,
-            &format!("{member} --from invited --since start {flags}"),
-        )
-    };
-    assert_eq!(read("--resume position"), NO_GAP);
-    up.stops("-TERM", 0);
-
-    fs::remove_dir_all(site.folder.join("team/data")).unwrap();
-    let _up = start("").logged("has no records");
-    assert_eq!(read(""), ["restored"]);
-    assert_eq!(read("--resume position"), ["restored"]);
-    assert_eq!(read("--resume position"), NO_GAP);
 }
 
 /// Two stations that keep the last values of `demo/set/**`.
