@@ -144,3 +144,18 @@ fn a_torn_file_of_a_running_log_is_no_sign_of_a_copy() {
         assert_eq!(is_marked(&host.open("data", "demo")), is_copy, "{text:?}");
     }
 }
+
+/// Both texts were written from the formats alone. Never change them.
+#[test]
+fn the_first_formats_of_the_list_and_of_the_running_file_are_read() {
+    let host = Host::new();
+    let realm = RealmId::of_name("demo");
+    drop(host.open("closed", "demo"));
+    fs::write(host.path(&format!("closed/{realm}.running")), "1 2\n").unwrap();
+    assert_eq!(is_marked(&host.open("closed", "demo")), host.dates_files());
+
+    let host = Host::new();
+    fs::write(host.path("key.logs"), format!("{realm} 7\n")).unwrap();
+    assert!(is_marked(&host.open("data", "demo")));
+    assert!(!is_marked(&host.open("data", "other")));
+}
