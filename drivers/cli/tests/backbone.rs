@@ -20,6 +20,7 @@ mod reload;
 mod revocations;
 mod routing;
 pub(crate) mod settings;
+mod sizes;
 mod streams;
 mod terms;
 mod tls;

@@ -136,7 +136,7 @@ async fn open_documented_stream(description: &str, prefix: &[u8]) {
     let expected = Config {
         max_age: Duration::from_hours(7 * 24),
         discard: async_nats::jetstream::stream::DiscardPolicy::New,
-        max_messages: 1_000_000_000_000,
+        max_messages: 1_000_000_000_000 + 2 * 7 * 24 * 3600,
         ..stream.cached_info().config.clone()
     };
     assert_eq!(nats.config(&log_stream()).await, expected);

@@ -22,6 +22,7 @@ use crate::api::{Api, retry};
 use crate::batches;
 use crate::bookmark::{self, Past};
 use crate::connection::{Connection, parse_server};
+use crate::default_size::SharedRoom;
 use crate::demand::Demand;
 use crate::layout::{Age, Batches, Layout, MAX_AGE};
 use crate::link::Link;
@@ -140,7 +141,9 @@ impl Backbone {
     /// The size limit of a realm's stream: at least 1 MiB.
     ///
     /// The station also sets this on existing streams. JetStream reserves that much storage for
-    /// each. By default, a new stream has no limit and an existing one keeps its own.
+    /// each. By default, an existing stream keeps its own size. The new stream of a
+    /// [kept](Self::keep) realm gets 4 GiB, or less if JetStream lacks the room, and that of any
+    /// other realm has no limit.
     pub fn keep_bytes(mut self, bytes: u64) -> Self {
         self.keep_bytes = Some(bytes);
         self
@@ -425,6 +428,7 @@ impl Backbone {
             only_grows: self.only_grows,
             refuses_when_full: self.refuses_when_full,
             evicts_by_default: self.evicts_by_default,
+            room: Arc::new(SharedRoom::new(self.ages.keys().copied())),
         };
         let link = self.link().await?;
         Ok((Api { link }, layout))

@@ -21,6 +21,9 @@
 //! kept realm, and otherwise `old`. A log whose policy is settled has a `max_msgs`, by default
 //! a little over 10^12 (see `policy.rs`).
 //!
+//! A kept realm's new stream has a `max_bytes`. To choose it, a station briefly creates an empty
+//! stream on `tidings.NAME.probe` (see `default_size.rs`).
+//!
 //! Stations keep an operator's changes to a log's limits, unless `keep`, `keep_bytes` or
 //! `keep_full` replace them. They refuse a record stream that could discard a revocation: one in
 //! memory, with `persist_mode: async`, with a lower `max_age`, or with a limit that removes old
@@ -92,6 +95,7 @@ use bytes::Bytes;
 use tidings::backbone::Entry;
 use tidings::{RealmId, WallMs, topic};
 
+use crate::default_size::SharedRoom;
 use crate::{policy, size};
 
 /// The start of a new stream's description. Any change to the stored data needs a new number.
@@ -121,6 +125,7 @@ pub(crate) struct Layout {
     pub(crate) refuses_when_full: Option<bool>,
     /// Whether a kept log evicts if neither `refuses_when_full` nor its stream says otherwise.
     pub(crate) evicts_by_default: bool,
+    pub(crate) room: Arc<SharedRoom>,
 }
 
 /// Whether a station allows batch signatures. Clones share the answer.
@@ -277,6 +282,11 @@ impl Layout {
         self.stream("records.terms", LONG_RECORD_AGE)
     }
 
+    /// The empty stream with which a station measures the room in JetStream.
+    pub(crate) fn probe(&self) -> Wanted {
+        self.stream("probe", LOG_AGE)
+    }
+
     fn stream(&self, path: &str, max_age: Duration) -> Wanted {
         let subject = format!("tidings.{}.{path}", self.name);
         let config = Config {
@@ -358,6 +368,11 @@ impl Wanted {
             description: description.or_else(|| Some(self.usual_description().to_string())),
             ..self.config.clone()
         }
+    }
+
+    /// Whether this is the log of a kept realm for which the settings name no size.
+    pub(crate) fn has_default_size(&self) -> bool {
+        self.age.is_some() && self.layout.keep_bytes.is_none()
     }
 
     /// The size that an existing stream must get, unless it keeps its own.

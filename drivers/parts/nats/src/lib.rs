@@ -29,6 +29,7 @@ mod bookmark;
 mod claim;
 mod connection;
 mod consumer;
+mod default_size;
 mod demand;
 mod download;
 mod error;

@@ -8,6 +8,7 @@ use async_nats::jetstream::stream::{Config, Info};
 use serde_json::{Value, json};
 
 use crate::api::{Api, insist};
+use crate::default_size::create_despite_probes;
 use crate::fault::{Attempt, Fault};
 use crate::layout::Wanted;
 use crate::policy;
@@ -18,7 +19,7 @@ pub(crate) async fn get_or_create(api: &Api, wanted: &Wanted) -> Attempt<Info> {
     }
     let others = api.streams_on(wanted.subject()).await?;
     match others.first() {
-        None => create(api, wanted).await,
+        None => create_wanted(api, wanted).await,
         // Another station may have created the stream meanwhile.
         Some(other) => (get(api, wanted).await?).ok_or_else(|| shared_subject(wanted, other)),
     }
@@ -32,10 +33,18 @@ pub(crate) async fn get(api: &Api, wanted: &Wanted) -> Attempt<Option<Info>> {
     }
 }
 
-async fn create(api: &Api, wanted: &Wanted) -> Attempt<Info> {
+async fn create_wanted(api: &Api, wanted: &Wanted) -> Attempt<Info> {
     // A lone server may have become a cluster since the station started.
     let mut config = wanted.to_create(api.link.client().server_info().cluster.is_some());
     config.max_messages = policy::new_record(&config).unwrap_or(config.max_messages);
+    match wanted.has_default_size() {
+        true => wanted.layout().room.create(api, wanted, config).await,
+        false => create_despite_probes(api, wanted, config).await,
+    }
+}
+
+/// Creates a stream, and adapts `config` where JetStream demands that.
+pub(crate) async fn create(api: &Api, wanted: &Wanted, mut config: Config) -> Attempt<Info> {
     loop {
         let subject = format!("STREAM.CREATE.{}", config.name);
         let fault = match api.request(subject, &json!(config)).await {

@@ -42,6 +42,7 @@ pub(crate) const DELETION_PAUSE: Duration = Duration::from_secs(2);
 const PROBLEM_LIFE: Duration = Duration::from_secs(30);
 const ONE_REPLICA: &str =
     "a kept realm has one replica, so one lost disk erases it; raise the stream's replicas to 3";
+const NO_SIZE: &str = "a kept realm's stream has no size limit, so one publisher can fill JetStream and block even its own revocation; to set one, start with keep_bytes (--keep-bytes)";
 const NOT_FOREVER: &str = "a realm is kept forever, but its stream removes the oldest entries at its size; to refuse new ones instead, set keep_full to refuse";
 
 #[derive(Clone, Debug)]
@@ -122,6 +123,9 @@ impl Stream {
             None => {
                 if self.wanted.evicts_despite_forever(&info.config) {
                     tracing::warn!(stream = self.name(), "{NOT_FOREVER}");
+                }
+                if self.wanted.has_default_size() && info.config.max_bytes <= 0 {
+                    tracing::warn!(stream = self.name(), "{NO_SIZE}");
                 }
                 self.was_found.store(true, Relaxed);
                 Ok(info)

@@ -91,8 +91,7 @@ async fn a_log_that_was_left_behind_is_a_gap_until_it_is_uploaded() {
     assert_eq!(replay(&site, "--last").exits(0).out(), "99\n");
     replay(&site, "--resume at").exits(1).logged("gap");
     publish(&site, "eve", "-m no").exits(4);
-    // The stream had no size limit, and an upload never narrows one by itself.
-    assert_eq!(nats.config(&log_stream()).await.max_bytes, -1);
+    assert_eq!(nats.config(&log_stream()).await.max_bytes, 4 << 30);
 }
 
 #[test]

@@ -105,6 +105,8 @@ async fn an_upload_without_room_gives_the_stream_back() {
     upload(&site, &nats, "")
         .exits(2)
         .logged("a smaller --keep-bytes");
+    // This station creates the stream without a size.
+    nats.station(&[]);
     site.station = nats.station(&["--keep=demo=1d"]);
     site.publish("", long(13) + "new\n").exits(0);
     let before = stream(&nats).await;
