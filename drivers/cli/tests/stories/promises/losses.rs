@@ -173,7 +173,11 @@ fn facts_that_nats_has_acknowledged_and_lost_give_one_gap() {
             let before = ["team", "b"].map(|name| (name, saved(name)));
             witness.write(&realm, word)?;
             let is_saved = || before.iter().all(|(name, old)| saved(name) != *old);
-            eventually(|| is_saved().then_some(()).ok_or("no new bookmark".into()))?;
+            eventually(|| {
+                is_saved()
+                    .then_some(())
+                    .ok_or_else(|| "no new bookmark".into())
+            })?;
         }
         realm.all().for_each(|host| realm.kill(host));
         realm.stop_nats();

@@ -168,7 +168,7 @@ fn a_rekey_changes_the_key_and_leaves_the_history_readable(cell: &mut Cell) -> O
         eventually(|| {
             realm.publish("desk", host, &topic, "new")?;
             let has_changed = seal(&topic)? != seal("demo/acme/a")?;
-            (has_changed.then_some(())).ok_or(format!("host {host} seals with the old key"))
+            (has_changed.then_some(())).ok_or_else(|| format!("host {host} seals with the old key"))
         })?;
     }
     realm.script("desk$ read demo/acme/a => desk:old")?;

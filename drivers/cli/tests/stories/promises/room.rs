@@ -228,7 +228,9 @@ impl Realm<'_> {
             self.shell.must("rm -rf copy && cp -a position copy")?;
             let items = self.read("shop", host, &format!("{ORDERS} --resume copy"))?;
             let is_reported = items.payloads().is_empty() && !items.gaps().is_empty();
-            is_reported.then_some(()).ok_or(format!("{items:?}"))
+            is_reported
+                .then_some(())
+                .ok_or_else(|| format!("{items:?}"))
         })
     }
 
@@ -237,7 +239,8 @@ impl Realm<'_> {
         eventually(|| {
             let log = self.process(host).err();
             let is_found = (log.lines()).any(|it| it.contains(first) && it.contains(second));
-            (is_found.then_some(())).ok_or(format!("host {host} lacks {first:?}, {second:?}"))
+            (is_found.then_some(()))
+                .ok_or_else(|| format!("host {host} lacks {first:?}, {second:?}"))
         })
     }
 

@@ -52,7 +52,9 @@ impl Realm<'_> {
             let mut found = Vec::from_iter(Items::parse(&run.out).0.iter().filter_map(describe));
             found.sort();
             let holds = run.code == 0 && found.join(" ") == expected;
-            return holds.then_some(()).ok_or(format!("{found:?} in {run:?}"));
+            return holds
+                .then_some(())
+                .ok_or_else(|| format!("{found:?} in {run:?}"));
         }
         let run = match member {
             "" => self.shell.run(command),
@@ -61,7 +63,7 @@ impl Realm<'_> {
         let (code, texts) = expected.split_once(' ').unwrap_or((expected, ""));
         let is_printed = |text| run.out.contains(text) || run.err.contains(text);
         let holds = run.code.to_string() == code && texts.split('…').all(is_printed);
-        holds.then_some(()).ok_or(format!("{run:?}"))
+        holds.then_some(()).ok_or_else(|| format!("{run:?}"))
     }
 
     /// Starts `tidings COMMAND` as a member at one station.
