@@ -72,6 +72,9 @@
 //! `KIND` is `system` for a system topic, and otherwise `user`. `TOPIC` has one token per segment,
 //! in hex. The reply is `routed`, `no_subscriber` or the code of a refusal.
 //!
+//! On `tidings.NAME.one.unrouted`, a station announces an anycast that has found no worker. The
+//! message holds the ids of the realm and the publisher, of 32 bytes each, and then the topic.
+//!
 //! On `tidings.NAME.one.records`, a message without a reply subject holds a record that its sender
 //! could not write. A request holds the SHA-256 of the sender's sorted tombstones. Each station
 //! whose tombstones differ answers with all of its own, one per message.
