@@ -1,8 +1,8 @@
 //! The untrusted station of `tidings up` inside a program, for the table of promises.
 //!
-//! Usage: `hosted_relay tokio|mio FILE`, where `FILE` is the `station.toml` of `invite --untrusted`.
-//! SIGHUP reads its rules again, and SIGTERM drains the station. The program panics at a key that it
-//! does not know, so that no promise passes with a setting that was ignored.
+//! Usage: `hosted_relay tokio|mio FILE`, with the `station.toml` of `invite --untrusted`. SIGHUP
+//! reads its rules again, and SIGTERM drains the station. The program panics at a key that it does
+//! not know, so that no promise passes with a setting that was ignored.
 
 use std::path::Path;
 use std::time::Duration;

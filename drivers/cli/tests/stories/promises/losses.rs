@@ -152,7 +152,8 @@ fn tallies_prove_a_history_and_reveal_what_a_restore_lacks(cell: &mut Cell) -> O
     witness.check(&mut realm).map(drop)
 }
 
-/// `backbone.md`, "What NATS is trusted with". An earlier copy of the store of NATS stands for a power cut.
+/// `backbone.md`, "What NATS is trusted with". An earlier copy of the store of NATS stands for a
+/// power cut.
 #[test]
 #[ignore = "slow"]
 fn facts_that_nats_has_acknowledged_and_lost_give_one_gap() {

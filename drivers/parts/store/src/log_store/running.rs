@@ -1,5 +1,5 @@
 //! Recognises a log that a tool such as `cp` has copied while a station ran on it. Such a copy
-//! lacks whatever the station stored later, and has no mark, as a backup has.
+//! lacks what the station stored later, and unlike a backup it has no mark.
 //!
 //! While a log is open, the file `REALM.running` holds the times at which the log and that file
 //! itself were created. Closing the log removes it. A crash leaves it with the right times, and so
