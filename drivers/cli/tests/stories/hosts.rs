@@ -59,6 +59,13 @@ impl<'a> Hosts<'a> {
         self.layout.serving()
     }
 
+    /// Whether the members' stations are the command's. A station in a program has no `/healthz`,
+    /// and reports only the codes of diagnostics.
+    pub(super) fn has_command_log(&self) -> bool {
+        let command = self.layout.command(self.serving().start, "");
+        command.starts_with("tidings ")
+    }
+
     pub(super) fn is_running(&self, host: usize) -> bool {
         self.running[host].is_some()
     }

@@ -1,7 +1,7 @@
 //! Promises about the room in a log.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 
 use super::realm::{Cell, Realm};
 use crate::common::avoid_midnight;
@@ -36,10 +36,10 @@ fn a_quota_refuses_only_its_publisher_at_every_station_and_outlasts_a_crash(
     for host in realm.serving() {
         realm.await_pictures(host, 3)?;
         realm.assert_not_stored(host)?;
-        realm.await_log(host, "quota_used; node ", &realm.camera_id()?)?;
+        realm.await_camera(host, "quota_used", "node ")?;
         realm.publish("shop", host, ORDERS, "order")?;
     }
-    await_health(&http, "200 OK")?;
+    await_health(http, "200 OK")?;
     realm.change_settings("--keep-quota 1MB")?;
     realm.publish("camera", realm.far(), CAMERA, "more")
 }
@@ -54,7 +54,7 @@ fn a_full_log_refuses_only_the_member_that_filled_it_and_takes_its_revocation(
     realm.publish("shop", realm.front(), ORDERS, "first")?;
     let camera = realm.shell.spawn("camera", &realm.camera(60, ""));
     for host in realm.serving() {
-        realm.await_log(host, "_full; heaviest publishers", &realm.camera_id()?)?;
+        realm.await_camera(host, "_full", "heaviest publishers")?;
     }
     drop(camera);
     for host in realm.serving() {
@@ -87,13 +87,14 @@ fn a_full_log_stays_unhealthy_until_more_room_lets_an_outbox_continue(cell: &mut
             run => Err(format!("the outbox does not wait for room: {run:?}")),
         }
     })?;
-    let cause = await_health(&realm.monitor()?, " 503 ")?;
-    assert!(cause.contains("full"), "{cause}");
-    realm.await_log(realm.front(), "_full", "")?;
+    if let Some(cause) = await_health(realm.monitor()?, " 503 ")? {
+        assert!(cause.contains("full"), "{cause}");
+    }
+    realm.await_line(realm.front(), "_full", "")?;
     assert!(!realm.logs().contains("--keep-full"));
 
     realm.change_settings("--keep-bytes 8MiB")?;
-    await_health(&realm.monitor()?, "200 OK")?;
+    await_health(realm.monitor()?, "200 OK")?;
     let _camera = realm.shell.spawn("camera", &resume.replace("1s", "100s"));
     (realm.serving()).try_for_each(|host| realm.await_pictures(host, 25))
 }
@@ -108,11 +109,7 @@ fn an_evicting_log_takes_everything_and_names_the_member_that_filled_it(
     realm.leave_a_reader_behind()?;
     realm.shell.must(&realm.camera(30, ""))?;
     for host in realm.serving() {
-        realm.await_log(
-            host,
-            "log_evicting; heaviest publishers",
-            &realm.camera_id()?,
-        )?;
+        realm.await_camera(host, "log_evicting", "heaviest publishers")?;
     }
     // The log remembers its policy, and no station has the evicted order in its memory any more.
     realm.change_settings("--keep-bytes 1MiB")?;
@@ -142,7 +139,7 @@ fn an_oversized_fact_is_too_large_and_harms_nothing(cell: &mut Cell) -> Outcome 
             assert!(run.code != 0 && run.err.contains("too_large"), "{run:?}");
         }
     }
-    await_health(&http, "200 OK")?;
+    await_health(http, "200 OK")?;
     realm.publish("shop", realm.far(), ORDERS, "small")
 }
 
@@ -154,7 +151,7 @@ fn a_reload_applies_a_rule_and_leaves_the_size_to_a_restart(cell: &mut Cell) -> 
         realm.set(host, "keep_bytes", &keys)?;
         realm.process(host).running.signal("-HUP");
         realm.await_log(host, "restart the station to apply", "station.keep_bytes")?;
-        realm.await_log(host, "reloaded: ", "")?;
+        realm.await_line(host, "reloaded: ", "")?;
         let run = realm.run("shop", host, &format!("pub {ORDERS} -m order"));
         assert!(
             run.code == 4 && run.err.contains("not_permitted"),
@@ -166,14 +163,15 @@ fn a_reload_applies_a_rule_and_leaves_the_size_to_a_restart(cell: &mut Cell) -> 
 }
 
 /// Returns the first answer of `/healthz` that has this status.
-fn await_health(http: &str, status: &str) -> Outcome<String> {
+fn await_health(http: Option<SocketAddr>, status: &str) -> Outcome<Option<String>> {
+    let Some(http) = http else { return Ok(None) };
     eventually(|| {
         let (mut stream, mut answer) = (TcpStream::connect(http).unwrap(), String::new());
         write!(stream, "GET /healthz HTTP/1.1\r\nHost: {http}\r\n\r\n").unwrap();
         stream.read_to_string(&mut answer).unwrap();
         answer
             .contains(status)
-            .then(|| answer.clone())
+            .then(|| Some(answer.clone()))
             .ok_or(answer)
     })
 }
@@ -187,9 +185,12 @@ impl Realm<'_> {
         format!("tidings pub {CAMERA} {file} --config camera/node.toml {flags}")
     }
 
-    /// Only `up` knows the members' names, but every station shows their ids.
-    fn camera_id(&self) -> Outcome<String> {
-        self.shell.id("camera", "camera/node.key")
+    /// Waits for a report with this code. The command adds a label and the camera's id, and only
+    /// `up` knows its name.
+    fn await_camera(&self, host: usize, code: &str, label: &str) -> Outcome {
+        self.await_line(host, code, "")?;
+        let id = self.shell.id("camera", "camera/node.key")?;
+        self.await_log(host, &format!("{code}; {label}"), &id)
     }
 
     /// Waits until a replay has exactly those pictures, in order.
@@ -234,8 +235,16 @@ impl Realm<'_> {
         })
     }
 
-    /// Waits until a line of a host's log has both parts.
+    /// Like [`await_line`](Self::await_line), for a line that only the command writes.
     fn await_log(&self, host: usize, first: &str, second: &str) -> Outcome {
+        match self.has_command_log() {
+            true => self.await_line(host, first, second),
+            false => Ok(()),
+        }
+    }
+
+    /// Waits until a line of a host's log has both parts.
+    fn await_line(&self, host: usize, first: &str, second: &str) -> Outcome {
         eventually(|| {
             let log = self.process(host).err();
             let is_found = (log.lines()).any(|it| it.contains(first) && it.contains(second));
@@ -251,14 +260,17 @@ impl Realm<'_> {
         self.shell.must(&line).map(drop)
     }
 
-    /// Restarts the first serving station with `/healthz`, and returns the address of that.
-    fn monitor(&mut self) -> Outcome<String> {
+    /// Restarts the first serving station, and returns the address of `/healthz` if it has that.
+    fn monitor(&mut self) -> Outcome<Option<SocketAddr>> {
         let host = self.front();
         self.stop(host);
+        if !self.has_command_log() {
+            return self.await_service().map(|()| None);
+        }
         self.set(host, "metrics", "metrics = '127.0.0.1:0'")?;
         self.await_service()?;
         let log = self.process(host).err();
         let (_, url) = log.split_once("http://").unwrap();
-        Ok(url.split_once('/').unwrap().0.to_owned())
+        Ok(Some(url.split_once('/').unwrap().0.parse().unwrap()))
     }
 }

@@ -111,7 +111,9 @@ fn a_kept_value_outlasts_its_log_its_key_and_its_publisher(cell: &mut Cell) -> O
     // Any entry in the log would keep the publisher's term alive too.
     realm.change_settings("--keep demo=1s")?;
     let log = realm.process(realm.far()).err();
-    assert!(log.contains("1 are older than the log"), "{log}");
+    if realm.has_command_log() {
+        assert!(log.contains("1 are older than the log"), "{log}");
+    }
     realm.script(
         "pump$ read 'demo/acme/**' ~>
         $ tidings invite team --revoke desk
