@@ -62,54 +62,6 @@ fn each_of_20_backups_under_full_load_has_every_acknowledged_line() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn a_restored_realm_keeps_its_members_its_revocations_and_its_sealed_history() {
-    let site = Site::new();
-    let up = site.start("up team --group demo/acme --keep 7d --listen tcp://127.0.0.1:PORT");
-    let up = up.awaits("invite team");
-    for line in [
-        "invite team alice",
-        "invite team bob",
-        "pub demo/acme/news --config alice/node.toml -m hello",
-        "invite team --revoke bob",
-        "data backup team copy",
-    ] {
-        site.start(line).exits(0);
-    }
-    let records = check(&site, "copy", 0)[1]["records"].clone();
-    up.stops("-TERM", 0);
-    assert!(records.as_u64() >= Some(4), "{records}");
-    assert_eq!(check(&site, "team", 0)[1]["records"], records);
-    fs::remove_dir_all(site.folder.join("team")).unwrap();
-
-    let _up = site.start("up copy").awaits("invite copy");
-    let history = "--from members --since start --until-now";
-    let alice = site.start(&format!(
-        "sub demo/acme/news --config alice/node.toml {history}"
-    ));
-    assert_eq!(alice.exits(1).logged("restored").out(), "hello\n");
-    let bob = site.start("pub demo/acme/news --config bob/node.toml -m late");
-    bob.exits(4);
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_reader_beyond_the_backup_gets_a_gap_and_then_the_new_lines() {
-    let (site, station) = filled(100);
-    site.start("data backup data copy").exits(0);
-    station.publish(&site, 100, 200);
-    let first = station.replay(&site, "--resume position").exits(0);
-    assert_eq!(first.out(), numbers(0, 200));
-    station.stop();
-
-    // These lines get the offsets that the reader has seen.
-    let station = Kept::start(&site, "copy");
-    station.publish(&site, 200, 400);
-    let second = station.replay(&site, "--resume position").exits(1);
-    assert_eq!(second.logged("gaps 1").out(), numbers(200, 400));
-}
-
-#[test]
 fn a_backup_follows_links_and_is_private_to_its_maker() {
     let (site, station) = filled(10);
     station.stop();

@@ -23,12 +23,18 @@ fn a_restore_gives_a_replay_and_a_resume_one_gap(cell: &mut Cell) -> Outcome {
     witness.write(&realm, "lost also_lost")?;
     witness.read_on(&realm)?;
     realm.restore()?;
+    realm.await_service()?;
+    // These facts get the offsets that the reader has seen.
+    let new = ["c", "d", "e"];
+    new.iter().try_for_each(|it| witness.write(&realm, it))?;
     let seen = witness.check(&mut realm)?;
     assert_eq!(seen[0].replay.gaps(), RESTORED);
+    assert_eq!(seen[0].replay.payloads(), ["kept", "c", "d", "e"]);
     for position in ["behind", "position"] {
-        for expected in [&RESTORED[..], &NO_GAP] {
+        for (gaps, facts) in [(&RESTORED[..], &new[..]), (&NO_GAP, &[])] {
             let resume = realm.read("reader", front, &format!("{TOPIC} --resume {position}"))?;
-            assert_eq!(resume.gaps(), expected, "{position}");
+            assert_eq!(resume.gaps(), gaps, "{position}");
+            assert_eq!(resume.payloads(), facts, "{position}");
         }
     }
     let later = format!("{TOPIC} --since $(date -u +%FT%T.%3NZ)");

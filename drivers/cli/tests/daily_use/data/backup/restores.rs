@@ -1,27 +1,15 @@
 //! A start on a backup gives each reader one gap, and nothing else does.
 
-use std::time::UNIX_EPOCH;
-
 use tidings::WallMs;
 use tidings_store::internal::backups::backup_date;
 
 use super::{Kept, filled};
+use crate::common::raw_publisher::wall;
 use crate::common::wait_until;
 use crate::daily_use::mesh::{silent_peer, station};
 use crate::daily_use::site::{Process, Site};
 
 const NO_GAP: [&str; 0] = [];
-
-fn now() -> WallMs {
-    WallMs::new(
-        UNIX_EPOCH
-            .elapsed()
-            .unwrap()
-            .as_millis()
-            .try_into()
-            .unwrap(),
-    )
-}
 
 /// Runs `sub` until it has caught up, and returns the reasons of its gaps.
 fn gaps(site: &Site, flags: &str) -> Vec<String> {
@@ -53,12 +41,12 @@ impl Kept {
 #[ignore = "slow"]
 fn a_drill_gives_no_gap_and_leaves_the_mark_to_the_real_start() {
     let (site, station) = filled(5);
-    let before = now();
+    let before = WallMs::new(wall());
     site.start("data backup data copy").exits(0);
     station.stop();
     let date_of = |folder| backup_date(&site.folder.join(folder));
     let date = date_of("copy");
-    assert!((Some(before)..=Some(now())).contains(&date));
+    assert!((Some(before)..=Some(WallMs::new(wall()))).contains(&date));
 
     let drill = Kept::of(site.start(&format!("station {} --data copy --alone", Kept::FLAGS)));
     drill.publish(&site, 5, 6);
