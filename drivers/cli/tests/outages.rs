@@ -3,14 +3,11 @@
 //! `TIDINGS_OUTAGE_SECONDS` (8) and `TIDINGS_OUTAGE_RATE` (500 a second) set their length and load.
 #![cfg(unix)]
 
-use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use crate::common::raw_publisher::wall;
-use crate::common::{
-    Running, Station, Subscriber, folder, numbers, publish, run, setting, tidings,
-};
+use crate::common::{Reader, Running, Station, folder, numbers, publish, run, setting, tidings};
 use serde_json::Value;
 
 const PROBE: [&str; 2] = ["--probe", "2s"];
@@ -25,75 +22,50 @@ fn rate() -> u64 {
     setting("TIDINGS_OUTAGE_RATE", 500)
 }
 
-/// `sub --json` into a file.
-struct Reader {
-    subscriber: Subscriber,
-    out: PathBuf,
+fn subscribe(station: &Station) -> Reader {
+    let args = ["sub", "demo/**", "--from", "open", "--json"];
+    Reader::start(
+        &[&args[..], &["--station", &station.address], &PROBE].concat(),
+        1,
+    )
 }
 
 impl Reader {
-    fn start(station: &Station, folder: &Path) -> Self {
-        let out = folder.join("out");
-        let args = [
-            "sub",
-            "demo/**",
-            "--from",
-            "open",
-            "--json",
-            "--station",
-            &station.address,
-        ];
-        let file = std::fs::File::create(&out).unwrap();
-        Self {
-            subscriber: Subscriber::start(&[&args[..], &PROBE].concat(), file.into(), 1),
-            out,
-        }
-    }
-
-    fn text(&self) -> String {
-        std::fs::read_to_string(&self.out).unwrap()
-    }
-
     fn wait_for(&self, part: &str) {
         let deadline = Instant::now() + outage() + Duration::from_secs(60);
-        while !self.text().contains(part) {
+        while !self.out().contains(part) {
             assert!(Instant::now() < deadline, "no {part}");
             std::thread::sleep(Duration::from_millis(20));
         }
     }
 
-    /// Waits for the fact with this number, and ends the run.
-    fn end(self, last: u64) -> Received {
+    /// Waits for the fact with this number, and ends the run, which must exit with `code`.
+    fn end(self, last: u64, code: i32) -> Received {
         self.wait_for(&format!("\"payload\":\"{last}\""));
         self.subscriber.process.signal("-TERM");
-        let text = self.text();
-        let (code, log) = self.subscriber.end(Duration::from_secs(30));
-        let (mut received, mut facts) = (
-            Received {
-                code,
-                log,
-                ..Received::default()
-            },
-            Vec::new(),
-        );
+        let (text, log) = self.exits(code);
+        let mut received = Received {
+            log,
+            ..Received::default()
+        };
         for line in text.lines() {
             let item: Value = serde_json::from_str(line).unwrap();
             match item["notice"].as_str() {
                 Some(notice) => received.notices.push((notice.to_owned(), item)),
                 None => {
                     let number: u64 = item["payload"].as_str().unwrap().parse().unwrap();
-                    facts.push((number, item["published_at"].as_u64().unwrap()));
+                    received
+                        .facts
+                        .push((number, item["published_at"].as_u64().unwrap()));
                 }
             }
         }
-        received.facts = facts;
         received
     }
 }
 
 #[derive(Debug, Default)]
 struct Received {
-    code: i32,
     log: String,
     /// The number and publication time of each fact.
     facts: Vec<(u64, u64)>,
@@ -137,16 +109,15 @@ impl Received {
                 );
             }
         }
-        assert_eq!(self.code, 1, "{}", self.log);
         holes
     }
 }
 
 /// Suspends a subscriber during publishing. Returns its output, the number published, and the start
 /// and end of the suspension.
-fn a_stopped_subscriber(ring: &str) -> (Received, u64, u64, u64) {
+fn a_stopped_subscriber(ring: &str, code: i32) -> (Received, u64, u64, u64) {
     let station = Station::start(&[&PROBE[..], &["--ring", ring]].concat());
-    let reader = Reader::start(&station, &folder("stopped"));
+    let reader = subscribe(&station);
     let all = rate() * (outage().as_secs() + 4);
     let (began, ended) = std::thread::scope(|scope| {
         let every = rate().to_string();
@@ -168,13 +139,13 @@ fn a_stopped_subscriber(ring: &str) -> (Received, u64, u64, u64) {
         assert!(log.contains(", refused 0, unknown 0"), "{code}: {log}");
         (began, ended)
     });
-    (reader.end(all - 1), all, began, ended)
+    (reader.end(all - 1, code), all, began, ended)
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_subscriber_that_was_stopped_recovers_everything() {
-    let (received, all, ..) = a_stopped_subscriber("1000000");
+    let (received, all, ..) = a_stopped_subscriber("1000000", 0);
     assert!(
         received.is_whole(all),
         "{}: {:?}",
@@ -196,14 +167,13 @@ fn a_subscriber_that_was_stopped_recovers_everything() {
         "{:?}",
         received.notices
     );
-    assert_eq!(received.code, 0, "{}", received.log);
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_subscriber_that_was_stopped_until_the_ring_expired_has_one_gap() {
     // A second of facts.
-    let (received, _, began, ended) = a_stopped_subscriber(&rate().to_string());
+    let (received, _, began, ended) = a_stopped_subscriber(&rate().to_string(), 1);
     let holes = received.has_one_right_gap(began, ended + 15_000);
     assert!(holes > 0, "nothing was missing");
 }
@@ -212,7 +182,7 @@ fn a_subscriber_that_was_stopped_until_the_ring_expired_has_one_gap() {
 #[ignore = "slow"]
 fn a_station_that_was_stopped_is_resumed_and_nothing_it_had_taken_is_missing() {
     let station = Station::start(&PROBE);
-    let reader = Reader::start(&station, &folder("station"));
+    let reader = subscribe(&station);
     let all = rate() * 2;
     assert_eq!(publish(&station, &[], &numbers(0, all)).0, 0);
     reader.wait_for(&format!("\"payload\":\"{}\"", all - 1));
@@ -221,7 +191,7 @@ fn a_station_that_was_stopped_is_resumed_and_nothing_it_had_taken_is_missing() {
     station.process.signal("-CONT");
     let (code, log) = publish(&station, &["--wait", "1m"], &numbers(all, 2 * all));
     assert_eq!(code, 0, "{log}");
-    let received = reader.end(2 * all - 1);
+    let received = reader.end(2 * all - 1, 0);
     assert!(
         received.is_whole(2 * all),
         "{}: {:?}",
@@ -236,7 +206,6 @@ fn a_station_that_was_stopped_is_resumed_and_nothing_it_had_taken_is_missing() {
     );
     assert_eq!(received.of("resumed").len(), 1, "{:?}", received.notices);
     assert_eq!(received.of("gap").len(), 0, "{:?}", received.notices);
-    assert_eq!(received.code, 0, "{}", received.log);
 }
 
 #[test]
@@ -247,7 +216,7 @@ fn a_station_that_was_killed_and_started_again_is_one_gap() {
     let key = key.to_str().unwrap();
     assert!(run(&["keygen", key]).status.success());
     let mut station = Station::start(&["--key", key]);
-    let reader = Reader::start(&station, &folder);
+    let reader = subscribe(&station);
     let at = station.address.rsplit_once('@').unwrap().1.to_owned();
     let all = rate() * 6;
     // Publications in flight during the crash may settle as `unknown`.
@@ -268,7 +237,7 @@ fn a_station_that_was_killed_and_started_again_is_one_gap() {
     let again = Station::start_at(&format!("tcp://{at}"), &["--key", key]);
     assert_eq!(again.address, station.address);
     publisher.wait(Duration::from_secs(120));
-    let received = reader.end(all - 1);
+    let received = reader.end(all - 1, 1);
     // The publisher resends unanswered publications, so the gap may be empty.
     received.has_one_right_gap(began, wall());
 }

@@ -1,11 +1,11 @@
 //! Tests of `--config FILE`, `tidings config` and key rotation.
 #![cfg(unix)]
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use crate::common::{
-    Running, Station, Subscriber, folder, numbers, publish_with, run, stderr, stdout,
+    Reader, Running, Station, folder, numbers, publish_with, run, stderr, stdout, wait_until,
 };
 
 const LONG: Duration = Duration::from_secs(60);
@@ -41,15 +41,12 @@ fn the_example_is_checked_and_starts_a_station_and_its_nodes() {
     let log: serde_json::Value = serde_json::from_str(&stdout(&checked)).unwrap();
     assert_eq!(log["valid"], true, "{log}");
 
-    let out = folder.join("out");
-    let to = std::fs::File::create(&out).unwrap();
     let sub = [
         "sub", "demo/**", "--from", "open", "--count", "3", "--config", &node,
     ];
-    let subscriber = Subscriber::start(&sub, to.into(), 1);
+    let reader = Reader::start(&sub, 1);
     assert_eq!(publish_with(&["--config", &node], &numbers(0, 3)).0, 0);
-    assert_eq!(subscriber.end(LONG).0, 0);
-    assert_eq!(std::fs::read_to_string(out).unwrap(), numbers(0, 3));
+    assert_eq!(reader.exits(0).0, numbers(0, 3));
 }
 
 #[test]
@@ -142,50 +139,31 @@ fn flags_override_the_file() {
     assert_eq!(publish_with(&given, &numbers(0, 1)).0, 0);
 }
 
-/// A run of `sub --resume`.
-struct Reader {
-    subscriber: Subscriber,
-    out: PathBuf,
+/// Starts a run of `sub --resume`.
+fn resume(folder: &Path, name: &str, stations: &[&Station], from: &[&str]) -> Reader {
+    let addresses: Vec<&str> = stations.iter().map(|station| &*station.address).collect();
+    let file = write(
+        folder,
+        &format!("{name}.toml"),
+        &format!("[node]\nstations = {addresses:?}\n"),
+    );
+    let positions = folder.join("positions");
+    let positions = positions.to_str().unwrap();
+    let mut args = vec!["sub", "demo/**", "--config", &file, "--resume", positions];
+    let sources: Vec<String> = from.iter().map(|id| format!("node:{id}")).collect();
+    for source in &sources {
+        args.extend(["--from", source]);
+    }
+    Reader::start(&args, stations.len())
 }
 
-impl Reader {
-    fn start(folder: &Path, name: &str, stations: &[&Station], from: &[&str]) -> Self {
-        let addresses: Vec<&str> = stations.iter().map(|station| &*station.address).collect();
-        let file = write(
-            folder,
-            &format!("{name}.toml"),
-            &format!("[node]\nstations = {addresses:?}\n"),
-        );
-        let (out, positions) = (folder.join(name), folder.join("positions"));
-        let positions = positions.to_str().unwrap();
-        let mut args = vec!["sub", "demo/**", "--config", &file, "--resume", positions];
-        let sources: Vec<String> = from.iter().map(|id| format!("node:{id}")).collect();
-        for source in &sources {
-            args.extend(["--from", source]);
-        }
-        let to = std::fs::File::create(&out).unwrap();
-        Self {
-            subscriber: Subscriber::start(&args, to.into(), stations.len()),
-            out,
-        }
-    }
-
-    /// Stops the run after `lines` lines.
-    fn end(self, lines: usize) -> String {
-        let wrote = || std::fs::read_to_string(&self.out).unwrap();
-        for _ in 0..3000 {
-            if wrote().lines().count() >= lines {
-                break;
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        self.subscriber.process.signal("-TERM");
-        let out = self.out.clone();
-        let (code, log) = self.subscriber.end(LONG);
-        assert_eq!(code, 0, "{log}");
-        assert!(log.contains("gaps 0"), "{log}");
-        std::fs::read_to_string(out).unwrap()
-    }
+/// Stops the run after `lines` lines.
+fn stop(reader: Reader, lines: usize) -> String {
+    wait_until(|| reader.out().lines().count() >= lines);
+    reader.subscriber.process.signal("-TERM");
+    let (out, log) = reader.exits(0);
+    assert!(log.contains("gaps 0"), "{log}");
+    out
 }
 
 /// Follows the manual: rotates a station's key, then a publisher's key, without a loss or a gap.
@@ -210,27 +188,27 @@ fn keys_are_changed_without_losing_a_fact() {
     };
 
     let old = station("old.key");
-    let reader = Reader::start(&folder, "1", &[&old], &[&first]);
+    let reader = resume(&folder, "1", &[&old], &[&first]);
     say("p1.key", &[&old], 0, 5);
-    let mut wrote = reader.end(5);
+    let mut wrote = stop(reader, 5);
     // A second station has the new key. Every node gets both addresses, then only the new one.
     let new = station("new.key");
-    let reader = Reader::start(&folder, "2", &[&old, &new], &[&first]);
+    let reader = resume(&folder, "2", &[&old, &new], &[&first]);
     say("p1.key", &[&old], 5, 10);
     say("p1.key", &[&old, &new], 10, 15);
-    wrote += &reader.end(10);
+    wrote += &stop(reader, 10);
     // The subscriber lists the publisher's new id before the publisher uses it.
-    let reader = Reader::start(&folder, "3", &[&new], &[&first, &second]);
+    let reader = resume(&folder, "3", &[&new], &[&first, &second]);
     let mut gone: Running = old.process;
     gone.signal("-INT");
     gone.wait(LONG);
     say("p1.key", &[&new], 15, 20);
     say("p2.key", &[&new], 20, 25);
-    wrote += &reader.end(10);
-    let reader = Reader::start(&folder, "4", &[&new], &[&second]);
+    wrote += &stop(reader, 10);
+    let reader = resume(&folder, "4", &[&new], &[&second]);
     // The old key is no longer accepted.
     say("p1.key", &[&new], 90, 95);
     say("p2.key", &[&new], 25, 30);
-    wrote += &reader.end(5);
+    wrote += &stop(reader, 5);
     assert_eq!(wrote, numbers(0, 30));
 }

@@ -224,6 +224,34 @@ impl Subscriber {
     }
 }
 
+/// A subscriber whose standard output goes to a file.
+pub(crate) struct Reader {
+    pub(crate) subscriber: Subscriber,
+    out: PathBuf,
+}
+
+impl Reader {
+    /// Starts it and waits until `carriers` stations carry it.
+    pub(crate) fn start(args: &[&str], carriers: usize) -> Self {
+        let out = folder("reader").join("out");
+        let file = std::fs::File::create(&out).unwrap();
+        let subscriber = Subscriber::start(args, file.into(), carriers);
+        Self { subscriber, out }
+    }
+
+    pub(crate) fn out(&self) -> String {
+        std::fs::read_to_string(&self.out).unwrap()
+    }
+
+    /// Asserts the exit code, and returns the output and the rest of standard error.
+    #[track_caller]
+    pub(crate) fn exits(self, expected: i32) -> (String, String) {
+        let (code, log) = self.subscriber.end(TIMEOUT);
+        assert_eq!(code, expected, "{log}");
+        (std::fs::read_to_string(self.out).unwrap(), log)
+    }
+}
+
 /// Publishes lines to `demo/lines`. Returns the exit code and standard error.
 pub(crate) fn publish(station: &Station, more: &[&str], lines: &str) -> (i32, String) {
     publish_with(&[&["--station", &station.address], more].concat(), lines)
