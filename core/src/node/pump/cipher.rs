@@ -7,14 +7,14 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::fmt::Debug;
+use core::fmt;
 
 use bytes::BytesMut;
 
 use crate::Binding;
 
 /// One side of a TLS session. Each method appends the bytes for the socket to `records`.
-pub trait Cipher: Debug + Send {
+pub trait Cipher: Send {
     /// Takes all of `bytes`, and appends their plaintext to `plain`. A first call without bytes
     /// starts the handshake of the side that dials.
     ///
@@ -38,6 +38,13 @@ pub trait Cipher: Debug + Send {
 
     /// Closes the session.
     fn close(&mut self, records: &mut Vec<u8>);
+}
+
+/// As a supertrait, `Debug` would link the formatting of a whole session into each firmware.
+impl fmt::Debug for dyn Cipher {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Cipher")
+    }
 }
 
 /// Whether the first bytes of a plain link are a TLS alert. A frame always starts with 0.
