@@ -52,7 +52,11 @@ fn a_full_log_refuses_only_the_member_that_filled_it_and_takes_its_revocation(
     let flags = "--keep demo=forever --keep-bytes 2MiB";
     let realm = &mut cell.open(flags, &["shop", "camera"])?;
     realm.publish("shop", realm.front(), ORDERS, "first")?;
-    let camera = realm.shell.spawn("camera", &realm.camera(60, ""));
+    // The peers of a mesh admit independently. Five pictures that are on their way between them
+    // would use up this small reserve, so the camera fills the log through one station.
+    let at = realm.address(realm.front(), realm.socket(realm.front()));
+    let line = realm.camera(60, &format!("--station {at}"));
+    let camera = realm.shell.spawn("camera", &line);
     for host in realm.serving() {
         realm.await_camera(host, "_full", "heaviest publishers")?;
     }
