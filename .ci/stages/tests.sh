@@ -31,21 +31,24 @@ faults() {
 
 # The table of promises, with the command in each layout.
 layouts() {
-    play_cells stories::promises:: --skip ::relay_on_ --skip promises::clients::
+    play_cells layouts
 }
 
 # The same table, with the relay inside a program on each driver.
 hosts() {
-    play_cells ::relay_on_
+    play_cells hosts
 }
 
-# play_cells FILTER...: a cell mostly waits, so many run at once.
+# play_cells STAGE: plays the cells that name this stage. A cell mostly waits, so many run at once.
 play_cells() {
     need faketime nats-server
     cargo test --locked --workspace --no-run -q # the cells run examples
-    cargo test --locked --workspace --test cli -- --ignored --test-threads 16 "$@" |
-        tee "$target/cells.log"
-    grep -q '^test stories::promises::' "$target/cells.log"
+    local test=(cargo test --locked --workspace --test cli --) listed names
+    # With `--bench`, a test program runs none of its tests, and prints why each is ignored.
+    listed=$("${test[@]}" --bench)
+    mapfile -t names < <(sed -n "s/^test \([^ ]*\) .* ignored, the stage .$1. plays it$/\1/p" <<<"$listed")
+    [ ${#names[@]} -gt 0 ] || { echo "no cell names the stage $1"; return 1; }
+    "${test[@]}" --ignored --exact --test-threads 16 "${names[@]}"
 }
 
 # One short story of accidents for each layout, and those that have found a fault.
