@@ -71,6 +71,8 @@ pub(super) enum UpstreamEvent {
     Tick,
     /// The subscription should be requested again on this link.
     Retry(LinkId),
+    /// The request with this id should be unsubscribed.
+    Withdrawn(LinkId, u64),
     /// The station owes a frame, so the link must end. The text is the detail of the `goodbye`.
     Unanswered(LinkId, &'static str),
 }

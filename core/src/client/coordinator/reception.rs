@@ -307,6 +307,9 @@ impl Client {
             }
             UpstreamEvent::Tick => self.renew_credit(id, Renewal::Tick),
             UpstreamEvent::Retry(link) => self.request_upstream(id, link),
+            UpstreamEvent::Withdrawn(link, request) => {
+                (self.links).send_frame(link, &Frame::Unsubscribe(request), &mut self.actions);
+            }
             UpstreamEvent::Unanswered(link, what) => self.end_link(link, Ending::Unanswered(what)),
         }
     }

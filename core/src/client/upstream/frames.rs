@@ -64,6 +64,13 @@ impl Upstream {
         frame: &wire::Subscribed,
     ) -> Option<()> {
         let subscription = self.subscriptions.get_mut(id)?;
+        if let Some(request) = subscription.outdated_request(from.link) {
+            let withdrawn = UpstreamEvent::Withdrawn(from.link, request);
+            self.events.push_back((id, withdrawn));
+            self.events.push_back((id, UpstreamEvent::Retry(from.link)));
+            self.end_request(now, id, from.link, CloseReason::Refused);
+            return Some(());
+        }
         let request = subscription.requests.get_mut(&from.link)?;
         let backbone = request.backbone;
         // A second acceptance must not move the position.

@@ -6,7 +6,8 @@
 //! that the station's frames cause. The request resumes from the station's saved position, or on a
 //! backbone (a log that stations share) from that of another station. If the station supports
 //! credit (flow control), the request uses it for a replay, for history and for a reader that
-//! withholds credit.
+//! withholds credit. A request without a position is made again if the subscription has lost
+//! another station before the answer, and this one can replay from there.
 //!
 //! If a station cannot supply the history or the tallies (publishers' signed manifests) that the
 //! reader needs, the client sends nothing and treats that as the station's refusal. If a request
@@ -16,7 +17,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::history::{Decision, HistoryRequest};
-use super::{Room, Target, Timer, Upstream};
+use super::{Room, Target, Timer, Upstream, UpstreamSubscription};
 use crate::base::time::{Now, WallMs};
 use crate::client::types::UpstreamId;
 use crate::code::SubscribeRefusal;
@@ -24,7 +25,7 @@ use crate::inbound::continuity::Carrier;
 use crate::link::answer_timer::STATION_TIMEOUT;
 use crate::link::wait::Wait;
 use crate::rules::credit::Credit;
-use crate::wire::{self, Frame, Pace};
+use crate::wire::{self, Frame, History, Pace};
 use crate::{LinkId, NodeId};
 
 /// A pending or accepted subscription on one link.
@@ -72,6 +73,21 @@ impl Request {
     /// Whether the station has accepted the subscription and may send no event.
     pub(super) fn is_starved(&self) -> bool {
         self.pending.is_none() && self.credit.is_some_and(|credit| !credit.is_left())
+    }
+}
+
+impl UpstreamSubscription {
+    /// The id of a link's pending request, if that starts at the end of the log although a new one
+    /// could replay what a carrier has left uncovered since. A worker keeps its request, because
+    /// the station may already have sent it anycasts, which nobody replays.
+    pub(super) fn outdated_request(&self, link: LinkId) -> Option<u64> {
+        let request = self.requests.get(&link).filter(|r| r.pending.is_some())?;
+        let could_replay = match request.history {
+            Some(asked) => asked.start == History::Now,
+            None => request.backbone.is_some() && request.predecessor.is_none(),
+        };
+        let is_uncovered = self.continuity.gap_start(&request.mesh).is_some();
+        (could_replay && is_uncovered && !self.is_worker).then_some(request.id)
     }
 }
 

@@ -60,6 +60,24 @@ fn the_predecessor_may_advance_and_end_before_the_answer() {
 }
 
 #[test]
+fn a_station_that_accepts_after_the_only_carrier_has_ended_is_asked_again() {
+    let mut node = NodeWithStations::of_meshes(&[BACKBONE; 2]);
+    let stream = node.subscribe();
+    node.accept(0);
+    append(&mut node, 0, 5, 1);
+    node.down(0, Io);
+    node.read(1);
+    node.stations[1].offset = 9 * 1024;
+    node.accept(1);
+    assert_eq!(node.read(1), ["unsubscribe 1", "subscribe 2"]);
+    resume_after(&mut node, 1, 5);
+    append(&mut node, 1, 6, 2);
+    node.time_with_progress(200_000, &[1]);
+    let words = ["1", "interrupted 0 io", "resumed 0", "2"];
+    assert_eq!(node.words(stream), words);
+}
+
+#[test]
 fn a_commit_resumes_elsewhere_and_omits_a_covered_station() {
     let (mut node, stream) = reading();
     node.up(1);

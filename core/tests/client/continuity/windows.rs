@@ -8,7 +8,7 @@ use tidings::{Intake, LinkEvent, Now, SubscriptionId, Turn};
 use super::{MESH, NodeWithStations};
 use crate::common::{Fact, at, base_config, items, move_to, open, signer};
 
-const OTHER: [u8; 32] = [78; 32];
+const OTHER: [u8; 32] = [79; 32];
 
 /// A node with one station, which it probes every 30 seconds.
 fn node() -> NodeWithStations {
