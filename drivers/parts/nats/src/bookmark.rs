@@ -146,7 +146,16 @@ impl Bookmark {
 
     /// Whether a stream began after the bookmark was made.
     pub(crate) fn precedes(&self, extent: &Extent) -> bool {
-        let latest = WallMs::new(self.stored_at).saturating_add(CLOCK_SLACK_MS);
+        self.precedes_by(extent, CLOCK_SLACK_MS)
+    }
+
+    /// Like `precedes`, for a stream that is known to differ, so that clocks cause no false alarm.
+    pub(crate) fn is_replaced_by(&self, extent: &Extent) -> bool {
+        self.precedes_by(extent, 0)
+    }
+
+    fn precedes_by(&self, extent: &Extent, slack_ms: u64) -> bool {
+        let latest = WallMs::new(self.stored_at).saturating_add(slack_ms);
         extent.removed < self.sequence && extent.oldest_at > Some(latest)
     }
 }
@@ -167,9 +176,10 @@ pub(crate) async fn reconcile(stream: &Stream, past: &RealmPast) -> Attempt<Real
     let loss = match (&past.bookmark, &past.local) {
         (Some(old), _) if is_same || old.names_stream_of(&info) => {
             let until = rollback::find(stream, old, &info, is_same).await?;
-            (bookmark.lacks, is_rolled_back) = (old.lacks, until.is_some());
+            bookmark.lacks = old.lacks;
+            is_rolled_back = until.is_some() && !old.is_replaced_by(&extent);
             // A new leader may have reported an earlier end than the stream has.
-            if !is_rolled_back && bookmark.sequence < old.sequence {
+            if until.is_none() && bookmark.sequence < old.sequence {
                 bookmark = old.clone();
             }
             until.map(|until| (Lack::EarlierStream, until))

@@ -32,7 +32,8 @@ impl LossWatch {
     /// Compares the stream with the last one.
     pub(crate) async fn check(&mut self, stream: &Stream, info: &Info) {
         let known = Bookmark::at_end_of(&self.0);
-        let is_new = info.created != self.0.created && known.precedes(&state::extent(&info.state));
+        let is_new =
+            info.created != self.0.created && known.is_replaced_by(&state::extent(&info.state));
         if is_new {
             let is_upload = Bookmark::at_end_of(info).upload.is_some();
             match is_upload {

@@ -1,8 +1,9 @@
 //! A folder joins a backbone, restarts on it, and outlives its streams.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use async_nats::jetstream::stream::DiscardPolicy;
+use serde_json::Value;
 
 use super::Hosts;
 use crate::backbone::nats::{Nats, log_stream, shell};
@@ -123,6 +124,12 @@ fn a_lost_stream_is_a_gap_and_a_backup_brings_its_history_back() {
         .exits(2)
         .logged("complete backup");
     nats.restart(shell("rm -r store"));
+    // The new stream begins so soon after the bookmark that a cluster's clocks could explain it.
+    let mut saved: Value = site.read("copy/streams.json").parse().unwrap();
+    for bookmark in saved.as_object_mut().unwrap().values_mut() {
+        bookmark["stored_at"] = (UNIX_EPOCH.elapsed().unwrap().as_millis() as u64).into();
+    }
+    site.write("copy/streams.json", saved.to_string());
     let host = up(site, "copy").logged("NATS has lost the stream");
     assert_eq!(
         replay(site, "--since start").exits(1).logged("gap").out(),
