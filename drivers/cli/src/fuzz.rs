@@ -19,6 +19,7 @@ use crate::commands::membership::list::contents;
 use crate::commands::publish::record::{Content, Record};
 use crate::commands::publish::{json_stream, lines};
 use crate::commands::subscribe::{journal, template};
+use crate::settings::flags::{AdmissionFlags, Group};
 use crate::settings::permissions::{self, PermissionSettings};
 use crate::values::time;
 
@@ -99,10 +100,11 @@ pub fn time(text: &str, start: WallMs) -> bool {
 
 pub fn rules(text: &str) -> bool {
     fn parse<'a>(rules: impl Iterator<Item = &'a str>) -> Option<PermissionSettings> {
-        let command = PermissionSettings::augment_args(clap::Command::new("station"));
+        let command = AdmissionFlags::augment_args(clap::Command::new("station"));
         let flags = rules.map(|rule| format!("--may-publish={rule}"));
         let matches = command.no_binary_name(true).try_get_matches_from(flags);
-        PermissionSettings::from_arg_matches(&matches.ok()?).ok()
+        let flags = AdmissionFlags::from_arg_matches(&matches.ok()?).ok()?;
+        Some(flags.into_settings().permissions)
     }
     if let Ok((_, who)) = permissions::parse_rule(text) {
         let printed = format!("demo={}", permissions::who_text(&who));

@@ -4,12 +4,11 @@
 #[cfg_attr(not(feature = "backbone"), path = "startup/no_backbone.rs")]
 pub(crate) mod backbone;
 pub(crate) mod failure;
-mod kept_values;
-pub(crate) mod logs;
-pub(crate) mod new_logs;
 pub(crate) mod node;
 pub(crate) mod outbox;
 pub(crate) mod runtime;
 pub(crate) mod sealing;
 pub(crate) mod station;
 pub(crate) mod unreachable;
+
+pub(crate) use tidings_common::station::startup::{logs, new_logs};

@@ -14,6 +14,8 @@ use tidings::tls::TlsFaults;
 use tidings::{
     ConfigError, DeadLetter, NodeId, Now, RealmId, RealmInfo, Station, StationStatus, TopicInfo,
 };
+#[cfg(feature = "station")]
+use tidings_common::station::StationLog;
 use tidings_common::{
     ConnectionCounts, IoCounters, PeerAddress, PeerError, RejectedConnections, ResolverThread,
     StartError, StationSettings, tcp, timeouts,
@@ -28,11 +30,12 @@ impl PollDriver<Station> {
     /// upwards. Also returns the bound address.
     ///
     /// This driver starts no thread. To keep a realm or the records on disk, add their stores to
-    /// [`Stores`] within [`StationSettings::configure`], and start those with your `mio::Waker`.
+    /// [`Stores`] within [`StationSettings::configure`], or [take](StationSettings::take_stores)
+    /// those that the settings have. Start them with your `mio::Waker`.
     /// After each turn, call [`StoreThreads::serve`](crate::StoreThreads::serve) in [`Self::with`].
     ///
     /// # Errors
-    /// [`StartError`], also after `StationSettings::keep`, whose store nothing would run.
+    /// [`StartError`], also if the settings still have a store, which nothing would run.
     pub fn station(
         mut settings: StationSettings,
         registry: &Registry,
@@ -40,7 +43,8 @@ impl PollDriver<Station> {
     ) -> Result<(Self, SocketAddr), StartError> {
         if !settings.take_stores().is_empty() {
             let setting = "keep";
-            let must = "used with StationServer. in your own loop, call `Stores::keep`";
+            let must =
+                "used with StationServer. in your own loop, call `Stores::keep` or `take_stores`";
             return Err(ConfigError { setting, must }.into());
         }
         let parts = settings.build()?;
@@ -82,6 +86,14 @@ impl PollDriver<Station> {
     pub fn remove_peer(&mut self, peer: NodeId) -> bool {
         self.connections
             .with(|station, now| self.peers.remove(station, now, peer))
+    }
+
+    /// Like [`StationServer::update_log`].
+    #[cfg(feature = "station")]
+    pub fn update_log(&mut self, log: &StationLog) {
+        let rejected = std::iter::from_fn(|| self.rejected_connections()).collect();
+        let faults = self.tls_faults();
+        self.with(|station, _| log.update_station(station, faults, rejected));
     }
 
     /// Takes the oldest unread dead letter. No action announces one, so call this after
@@ -190,6 +202,12 @@ impl StationServer {
     /// Returns a report of rejected connections, at most once per limit every 10 s.
     pub fn rejected_connections(&self) -> Option<RejectedConnections> {
         self.shared.lock().driver.rejected_connections()
+    }
+
+    /// Writes what has happened since the last call to `log`. Call it every second.
+    #[cfg(feature = "station")]
+    pub fn update_log(&self, log: &StationLog) {
+        self.shared.call(|driver| driver.update_log(log));
     }
 
     /// Calls the station under its lock, for example to use `publish`, `purge` or `memory`.

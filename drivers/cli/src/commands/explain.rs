@@ -9,7 +9,6 @@ use std::fmt::Write;
 use tidings::code::{self, CodeInfo, PublishRefusal};
 use tidings::wire::capability::RECORDS;
 
-pub(crate) use self::local::mesh_advice;
 use super::monitor::meanings::meaning;
 use crate::settings::example;
 use crate::terminal::exit::{Exit, Failure, print};

@@ -6,48 +6,39 @@
 
 mod access;
 mod args;
-mod dead_letters;
 mod drill;
-mod members;
 #[cfg(unix)]
 mod open_files;
-mod peers;
 mod reload;
-mod reports;
 
-use std::path::Path;
 use std::pin::pin;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Instant;
 
-use tidings_store::internal::RECORDS_FILE;
+use tidings::diagnostic::Diagnostic;
+use tidings_common::station::StationLog;
+use tidings_common::station::log::dead_letter_totals;
+use tidings_common::station::startup::{check_logs, key_file};
 use tidings_store::{RecordStore, RecordStoreHealth};
 use tidings_tokio::{StationServer, StationServerBuilder};
+use tracing::Level;
 
 use super::monitor::Monitor;
 use super::monitor::snapshot::{Observed, rejected_connections};
-use super::up::untrusted::is_relay_file;
 use crate::files::keyfile;
 use crate::settings::station::{DEFAULT_LISTEN, StationPart};
+use crate::settings::websocket;
 use crate::startup::backbone::Health;
-use crate::startup::new_logs;
 use crate::startup::node::{CLOSE_AFTER_SIGNAL, counter};
-use crate::startup::station::{NO_MESH_KEY, has_kept, key_file, start};
+use crate::startup::station::{NO_MESH_KEY, start};
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::format::count;
 use crate::terminal::signals::{Hangups, Shutdown};
-use crate::terminal::stderr::log;
+use crate::terminal::stderr::{log, station_log};
 pub(crate) use access::Access;
 pub(crate) use args::StationArgs;
-use dead_letters::DeadLetterLog;
-use members::MemberLog;
-use peers::PeerLog;
 use reload::Reloader;
-use reports::{ConnectionLog, ReportLog};
-
-/// How often the station is checked for changes to log.
-const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs `tidings station`.
 pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
@@ -72,9 +63,7 @@ pub(crate) async fn run(args: StationArgs) -> Result<Exit, Failure> {
 pub(crate) struct RunningStation {
     station: Arc<StationServer>,
     records: Option<RecordStoreHealth>,
-    peers: PeerLog,
-    members: MemberLog,
-    dead_letters: DeadLetterLog,
+    events: StationLog,
     reloader: Option<Reloader>,
 }
 
@@ -97,20 +86,21 @@ impl RunningStation {
         {
             settings.limits.links = open_files::make_room(configured_links);
         }
+        let events = station_log().with_names(args.names.clone());
         // `up` has checked its logs already, because it opens the record store itself.
         if args.private_realm.is_none() {
-            check_logs(&args, &settings)?;
+            check_logs(&settings, args.config.as_deref(), args.alone, &events)?;
         }
-        let key_file = key_file(&settings)?;
+        let key_file = key_file(&settings, settings.backbone.is_requested(), &events)?;
         let key = keyfile::load_or_generate(key_file.as_deref())?;
         let monitor = settings.metrics.map(Monitor::bind).transpose()?;
         let builder = with_addresses(StationServer::builder(key), &settings)?;
         if !settings.peers.is_empty() && key_file.is_none() {
             return Err(Failure::usage(NO_MESH_KEY));
         }
-        let (reports, backbone) = (ReportLog::new(args.names.clone()), Health::default());
-        let callback = reports.clone();
-        let builder = builder.on_report(move |report| callback.log(report));
+        let (attached, backbone) = (Arc::new(OnceLock::new()), Health::default());
+        let (source, reports) = (Arc::clone(&attached), events.clone());
+        let builder = builder.on_report(move |report| log_report(&reports, source.get(), report));
         settings.admission = args.access.start(&settings.admission);
         // A drill may share the original's key file, whose list of logs it must not change.
         let own_key = key_file.as_deref().filter(|_| !args.alone);
@@ -119,14 +109,15 @@ impl RunningStation {
             return Ok(None);
         };
         let station = Arc::new(station);
-        reports.attach(&station);
+        attached.get_or_init(|| Arc::downgrade(&station));
+        events.follow(&settings.peers, &settings);
         keyfile::log_identity(station.id(), key_file.is_some());
         if args.alone {
             log(
                 "this is a drill: the station has no peers and no backbone, and only this host can reach it",
             );
         }
-        settings.websocket.log_address(&station);
+        websocket::log_address(&settings.websocket, &station);
         // A reload compares the file with these settings.
         settings.limits.links = configured_links;
         if let Some(monitor) = monitor {
@@ -143,9 +134,7 @@ impl RunningStation {
         Ok(Some(Self {
             station,
             records,
-            peers: PeerLog::new(&settings),
-            members: MemberLog::new(args.names.clone()),
-            dead_letters: DeadLetterLog::new(args.names.clone()),
+            events,
             reloader: hangups.map(|hangups| Reloader {
                 hangups,
                 args,
@@ -163,27 +152,22 @@ impl RunningStation {
     /// Logs and reloads until `stop` completes. Then drains the station and logs its totals.
     pub(crate) async fn serve(mut self, stop: impl Future<Output = ()>) {
         let (station, mut stop) = (&*self.station, pin!(stop));
-        let mut ticks = tokio::time::interval(LOG_INTERVAL);
-        let mut connections = ConnectionLog::default();
+        let mut ticks = tokio::time::interval(StationLog::INTERVAL);
         let mut is_running = true;
         while is_running {
             tokio::select! {
                 biased;
                 () = &mut stop => is_running = false,
                 Some(reloader) = next_reload(self.reloader.as_mut()) => {
-                    if let Some(settings) = reloader.reload(station) {
-                        self.peers.follow(&settings);
+                    if let Some(settings) = reloader.reload(station, &self.events) {
+                        self.events.follow(&settings.peers, &settings);
                     }
                 }
                 _ = ticks.tick() => {}
             }
-            connections.update(station);
-            self.peers.update(station);
-            let changes = (station.handle()).with(|station, _| station.take_member_connections());
-            self.members.update(changes);
-            self.dead_letters.update(station).await;
+            station.update_log(&self.events);
         }
-        self.members.sum_up();
+        self.events.flush();
         log("closing");
         let totals = totals(station);
         drain(station).await;
@@ -196,17 +180,15 @@ impl RunningStation {
     }
 }
 
-/// Asks for the age of a new log, except in a drill on a copy, and on a relay. The settings of a
-/// relay come from `tidings up`, so it also follows them if they drop an unused realm.
-fn check_logs(args: &StationArgs, settings: &StationPart) -> Result<(), Failure> {
-    let is_relay = args.config.as_deref().is_some_and(is_relay_file);
-    if is_relay {
-        new_logs::remove_unused(settings)?;
+/// Logs a diagnostic at once, with the request behind it if the `station` has started.
+fn log_report(events: &StationLog, station: Option<&Weak<StationServer>>, report: Diagnostic) {
+    let is_traced = tracing::enabled!(target: "tidings::report", Level::WARN);
+    match station.and_then(Weak::upgrade) {
+        Some(server) => {
+            (server.handle()).with(|it, _| events.diagnose(report, Some(it), is_traced))
+        }
+        None => events.diagnose(report, None, is_traced),
     }
-    let is_drill = |data: &Path| args.alone && data.join(RECORDS_FILE).exists();
-    new_logs::check_folder(settings, |data, name| {
-        is_relay || is_drill(data) || has_kept(settings, data, name)
-    })
 }
 
 /// Drains the station. Its waits for subscribers and for the disk can add up to more than the
@@ -229,10 +211,10 @@ fn with_addresses(
     builder: StationServerBuilder,
     settings: &StationPart,
 ) -> Result<StationServerBuilder, Failure> {
-    let builder = settings
-        .websocket
-        .add_to(builder)?
-        .listen(settings.listen.as_deref().unwrap_or(DEFAULT_LISTEN))
+    let builder = builder
+        .websocket_of(&settings.websocket)
+        .map_err(|error| Failure::usage(error.to_string()))?
+        .listen(settings.listen_or_default())
         .map_err(|error| {
             Failure::usage(format!(
                 "cannot listen: {error}. the default is {DEFAULT_LISTEN}"
@@ -286,6 +268,6 @@ fn totals(station: &StationServer) -> String {
         count(status.subscriptions as u64),
         count(status.topics as u64),
         rejections(station),
-        clause("dead letters", &dead_letters::totals(&status)),
+        clause("dead letters", &dead_letter_totals(&status)),
     )
 }

@@ -54,7 +54,7 @@ use crate::startup::new_logs;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
 use crate::terminal::signals::Shutdown;
-use crate::terminal::stderr::log;
+use crate::terminal::stderr::{log, station_log};
 use crate::values::{parse, realm};
 
 const RENEW_EVERY: Duration = Duration::from_secs(60);
@@ -113,7 +113,9 @@ pub(crate) async fn run(mut args: UpArgs) -> Result<Exit, Failure> {
     if let Some(data) = &settings.admission.data {
         let has_run = folder.operator()?.is_some_and(|it| !it.stations.is_empty());
         let kept = saved.keep.realms();
-        new_logs::check_folder(&settings, |_, name| has_run && kept.contains_key(name))?;
+        new_logs::check_folder(&settings, &station_log(), |_, name| {
+            has_run && kept.contains_key(name)
+        })?;
         lost_data::check(&folder, data, &settings.keep)?;
         (store, stored) = store_revocations(&realm, data)?;
     } else {

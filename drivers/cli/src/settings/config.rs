@@ -8,7 +8,6 @@ use std::path::Path;
 
 use tidings_common::files::NodeConfig;
 
-use super::deployment;
 use super::prepared;
 use super::readers::report_error;
 use super::station::StationPart;
@@ -131,7 +130,7 @@ fn check_start(station: &mut StationPart, context: &mut Context<'_>) {
     report_error(context, "station.peers", station.start_conflict());
     #[cfg(feature = "backbone")]
     report_error(context, "station.backbone", station.backbone.fault());
-    for (key, why) in deployment::check(station) {
+    for (key, why) in station.check_deployment() {
         context.report(&format!("station.{key}"), why);
     }
 }

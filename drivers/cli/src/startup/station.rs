@@ -1,60 +1,22 @@
 //! Starts a station (server) with the storage that its settings select: a backbone (logs in NATS
 //! JetStream), its data folder, or only memory.
-//!
-//! It also creates a key for a station that needs the same id after a restart, and warns of access
-//! rules that have no effect.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use tidings::RealmId;
 use tidings_common::files::SecretFile;
+use tidings_common::station::startup::{open_stores, warn_of_rules};
 use tidings_store::RecordStoreHealth;
 use tidings_tokio::{RecordStore, StationServer, StationServerBuilder};
 
 use super::backbone::{self, Health};
 use super::failure::start_failure;
-use super::logs;
-use crate::files::keyfile;
 use crate::settings::station::StationPart;
 use crate::terminal::exit::Failure;
 use crate::terminal::logging;
 use crate::terminal::signals::Shutdown;
-use crate::terminal::stderr::log;
-
-/// The key of a station that keeps realms, in its data folder.
-const KEY_FILE: &str = "station.key";
+use crate::terminal::stderr::{log, station_log};
 
 pub(crate) const NO_MESH_KEY: &str = "cannot join a mesh without --key: peers need a node id that does not change. create a key with tidings keygen FILE";
-
-/// Returns the station's key file. A station that keeps a realm needs a lasting node id, so without
-/// `--key` this creates a key in the data folder.
-pub(crate) fn key_file(settings: &StationPart) -> Result<Option<PathBuf>, Failure> {
-    // The positions of a backbone do not depend on a station's id.
-    if settings.keep.is_empty() || settings.backbone.is_requested() {
-        return Ok(settings.key.clone());
-    }
-    let folder = settings.admission.data.as_ref().ok_or_else(|| {
-        Failure::usage("cannot keep a realm without a data folder. add --data DIR")
-    })?;
-    let file = folder.join(KEY_FILE);
-    if settings.key.is_none() && !file.exists() {
-        std::fs::create_dir_all(folder).map_err(|error| {
-            folder_failure(
-                folder,
-                format!("{error}. check the path and its permissions"),
-            )
-        })?;
-        keyfile::create(&file)?;
-        log(format_args!("created the key {}", file.display()));
-    }
-    Ok(Some(settings.key.clone().unwrap_or(file)))
-}
-
-/// Whether the station's key has served a log of this realm before.
-pub(crate) fn has_kept(settings: &StationPart, data: &Path, realm: &str) -> bool {
-    let key = settings.key.clone().unwrap_or_else(|| data.join(KEY_FILE));
-    tidings_store::internal::logs::has_kept(&key, RealmId::of_name(realm))
-}
 
 /// Applies the settings and starts the station. Returns `None` if a signal ends the wait for the
 /// backbone. A station with a data folder comes with the health of its record store.
@@ -77,7 +39,7 @@ pub(crate) async fn start(
     };
     let station = started.transpose()?;
     if station.is_some() {
-        warn_of_rules(settings);
+        warn_of_rules(settings, &station_log());
     }
     Ok(station.map(|station| (station, records)))
 }
@@ -97,17 +59,6 @@ fn warn_of_left_secret(settings: &StationPart) {
     }
 }
 
-pub(crate) fn warn_of_rules(settings: &StationPart) {
-    for (key, why) in settings.admission.idle_rules() {
-        log(format_args!("warning: {key}: {why}"));
-    }
-    if settings.admission.closes_other_realms() {
-        log(
-            "realms without a rule admit nobody, because other hosts can reach this station. --admit open would open them",
-        );
-    }
-}
-
 /// Starts the station, with its stores if it has a data folder.
 async fn start_locally(
     settings: &StationPart,
@@ -118,13 +69,8 @@ async fn start_locally(
 ) -> Result<StationServer, Failure> {
     let started = match &settings.admission.data {
         Some(folder) => {
-            let records = opened
-                .map_or_else(|| RecordStore::open(folder), Ok)
-                .map_err(|error| folder_failure(folder, error))?;
-            for (mut store, retention) in logs::open(folder, &settings.keep)? {
-                if let Some(key_file) = key_file {
-                    store.detect_loss(key_file);
-                }
+            let (records, logs) = open_stores(folder, settings, opened, key_file, &station_log())?;
+            for (store, retention) in logs {
                 builder = builder.keep(store, retention);
             }
             *health = Some(records.health());
@@ -133,11 +79,4 @@ async fn start_locally(
         None => builder.start().await,
     };
     started.map_err(|error| start_failure(&error))
-}
-
-fn folder_failure(folder: &Path, why: impl std::fmt::Display) -> Failure {
-    Failure::usage(format!(
-        "cannot use data folder {}: {why}",
-        folder.display()
-    ))
 }

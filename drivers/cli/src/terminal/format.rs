@@ -3,7 +3,9 @@
 use std::io::IsTerminal;
 use std::time::UNIX_EPOCH;
 
-pub(crate) use tidings_common::formats::times::{duration, utc};
+use tidings_common::formats::names::escape_controls;
+pub(crate) use tidings_common::formats::names::printable;
+pub(crate) use tidings_common::formats::times::{clock_offset, duration, utc};
 pub(crate) use tidings_text::grouped as count;
 
 const DAY_MS: u64 = 86_400_000;
@@ -30,11 +32,6 @@ pub(crate) fn now() -> u64 {
     })
 }
 
-/// Escapes control characters other than tab, so that text cannot control a terminal.
-pub(crate) fn printable(text: &str) -> String {
-    escape_controls(text, |c| c.escape_default().to_string())
-}
-
 /// Like [`printable`], for a line of JSON. The line keeps its value.
 pub(crate) fn printable_json(line: &str) -> String {
     escape_controls(line, json_escape)
@@ -59,20 +56,6 @@ fn json_escape(c: char) -> String {
     format!("\\u{:04x}", u32::from(c))
 }
 
-fn escape_controls(text: &str, escape: fn(char) -> String) -> String {
-    let mut safe = String::with_capacity(text.len());
-    for c in text.chars() {
-        // Unicode's line separators and direction overrides also rearrange a line.
-        let rearranges = matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        if (c.is_control() && c != '\t') || rearranges {
-            safe += &escape(c);
-        } else {
-            safe.push(c);
-        }
-    }
-    safe
-}
-
 /// The name this program was started with, for commands that the user can paste.
 pub(crate) fn program() -> String {
     match std::env::args().next() {
@@ -94,13 +77,6 @@ pub(crate) fn stdout_is_screen() -> bool {
 /// A terminal without cursor movement sets `TERM=dumb`.
 fn can_move_cursor() -> bool {
     std::env::var_os("TERM").is_none_or(|name| name != "dumb")
-}
-
-/// Describes a clock that is `ahead_ms` ahead of another, as in `about 7 min behind`.
-pub(crate) fn clock_offset(ahead_ms: i64) -> String {
-    let minutes = count((ahead_ms.unsigned_abs() + 30_000) / 60_000);
-    let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
-    format!("about {minutes} min {side}")
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, Once, PoisonError};
 use std::time::Duration;
 
 use serde_json::Value;
+use tidings_common::station::StationLog;
 use tracing::Level;
 
 use super::blocking::{self, Blocking};
@@ -87,6 +88,14 @@ pub(crate) fn log_event(level: Level, message: impl Display, fields: Value) {
         false => format!("{} {message}", format::utc(format::now())),
     };
     enqueue(render(level, &message, fields));
+}
+
+/// A station's log, whose entries go to standard error.
+pub(crate) fn station_log() -> StationLog {
+    StationLog::new(|entry| match entry.into_parts() {
+        (_, message, Value::Null) => log(message),
+        (level, message, fields) => log_event(level, message, fields),
+    })
 }
 
 /// Like [`log`], for a line that is already in the selected format.

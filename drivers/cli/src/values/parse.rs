@@ -1,12 +1,10 @@
 //! Parses the values of flags. The library parses those that files also hold.
 
-use std::net::{SocketAddr, ToSocketAddrs};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use tidings::{NodeId, SlowSubscribers};
 pub(crate) use tidings_common::formats::parse::*;
 
 /// Restricts a parser of numbers to `range`.
@@ -21,19 +19,6 @@ pub(crate) fn within<T: TryFrom<u64>>(
             u64::MAX => format!("at least {}", range.start()),
             end => format!("from {} to {end}", range.start()),
         })
-    }
-}
-
-/// A node id, with or without `node:` before it.
-pub(crate) fn node(text: &str) -> Result<NodeId, String> {
-    node_id(text.trim().strip_prefix("node:").unwrap_or(text))
-}
-
-/// What follows `name:` in a rule or a source.
-pub(crate) fn member_name(text: &str) -> Result<String, String> {
-    match tidings::topic::is_member_name(text) {
-        true => Ok(text.to_owned()),
-        false => Err("write name: and the name of one invited member, such as name:office".into()),
     }
 }
 
@@ -58,28 +43,7 @@ pub(crate) fn rate(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "write a number of at least 0.0001, such as 0.5 or 10,000".to_owned())
 }
 
-/// `wait` or `skip`.
-pub(crate) fn slow_subscribers(text: &str) -> Result<SlowSubscribers, String> {
-    match text.trim().to_ascii_lowercase().as_str() {
-        "wait" => Ok(SlowSubscribers::Wait),
-        "skip" => Ok(SlowSubscribers::Skip),
-        _ => Err("write wait or skip".to_owned()),
-    }
-}
-
 /// Expands `~`, which a shell leaves alone in `--key=~/node.key`.
 pub(crate) fn path_flag() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().map(|flag| path(Path::new(""), &flag))
-}
-
-/// Resolves `HOST:PORT`. It also accepts the URL that a station logs.
-pub(crate) fn socket_address(text: &str) -> Result<SocketAddr, String> {
-    let text = text.trim().trim_start_matches("http://");
-    let host = text.split_once('/').map_or(text, |(host, _)| host);
-    let found = host
-        .to_socket_addrs()
-        .map_err(|error| format!("{error}; write HOST:PORT, such as 127.0.0.1:7401"))?;
-    found
-        .min_by_key(SocketAddr::is_ipv6)
-        .ok_or_else(|| "the host has no address".to_owned())
 }

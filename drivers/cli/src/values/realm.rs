@@ -1,10 +1,7 @@
 //! Selects the realm (namespace of topics) of a run, which is the one given by a flag or else the
-//! first segment of the topic. It also merges the realms' public keys from `--trust` with those of
-//! the configuration file.
+//! first segment of the topic.
 
-use std::collections::BTreeMap;
-
-use tidings::{KeyId, RealmId};
+use tidings::RealmId;
 pub(crate) use tidings_common::formats::realm::*;
 
 use crate::terminal::exit::Failure;
@@ -23,14 +20,4 @@ pub(crate) fn select(named: Option<&str>, topic: &str) -> Result<RealmId, Failur
             name.len()
         ))
     })
-}
-
-/// Adds the keys of `--trust` to those of the file. A flag replaces the file's key for its realm.
-pub(crate) fn override_trust(
-    file: &[(RealmId, KeyId)],
-    flags: &[(RealmId, KeyId)],
-) -> Result<Vec<(RealmId, KeyId)>, Failure> {
-    check_trust(flags).map_err(|why| Failure::usage(format!("cannot use --trust: {why}")))?;
-    let keys: BTreeMap<_, _> = file.iter().chain(flags).copied().collect();
-    Ok(keys.into_iter().collect())
 }

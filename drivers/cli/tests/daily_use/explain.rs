@@ -81,11 +81,17 @@ fn a_fallback_names_the_codes_for_which_it_stands() {
 
 #[test]
 fn the_codes_of_a_stations_log_are_explained() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/src/commands/station");
-    let files = std::fs::read_dir(folder).unwrap();
-    let source: String = files
-        .map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap())
-        .collect();
+    let folders = [
+        "src/commands/station",
+        "../parts/common/src/station",
+        "../parts/common/src/station/log",
+    ];
+    let folders = folders.map(|it| format!("{}/{it}", env!("CARGO_MANIFEST_DIR")));
+    let entries = folders.iter().flat_map(|it| std::fs::read_dir(it).unwrap());
+    let files = entries
+        .map(|it| it.unwrap().path())
+        .filter(|it| it.is_file());
+    let source = String::from_iter(files.map(|it| std::fs::read_to_string(it).unwrap()));
     for start in ["\"code\": \"", "Level::INFO, \"", "Level::WARN, \""] {
         let codes: Vec<_> = source.split(start).skip(1).collect();
         assert!(!codes.is_empty(), "{start}");

@@ -59,9 +59,8 @@ impl<'a> Hosts<'a> {
         self.layout.serving()
     }
 
-    /// Whether the members' stations are the command's. A station in a program has no `/healthz`,
-    /// and reports only the codes of diagnostics.
-    pub(super) fn has_command_log(&self) -> bool {
+    /// Whether the members' stations have `/healthz`, which a station in a program lacks.
+    pub(super) fn has_monitor(&self) -> bool {
         let command = self.layout.command(self.serving().start, "");
         command.starts_with("tidings ")
     }

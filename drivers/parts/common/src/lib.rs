@@ -1,7 +1,8 @@
 //! Shared parts of the tidings drivers: addresses, clocks, timeouts, connection limits and files.
 //!
 //! Drivers add the sockets, threads and tasks. They re-export the types that applications need.
-//! A driver of your own starts with the module `endpoint`, which needs the feature `files`.
+//! A driver of your own starts with the module `endpoint`, which needs the feature `files`. The
+//! module `station`, with the feature of that name, gives a station its settings and its log.
 
 mod clock;
 #[cfg(feature = "files")]
@@ -26,6 +27,8 @@ mod report;
 pub mod secrets;
 mod settings;
 mod simulation;
+#[cfg(feature = "station")]
+pub mod station;
 pub mod timeouts;
 
 pub use clock::Clock;
@@ -72,7 +75,7 @@ pub use self::{
     net::link_log::LinkLog,
     net::peers::PeerTable,
     net::transport::{MAX_READ, ReadResult, Socket, Transport, WriteResult, would_block},
-    net::websocket_address::WebSocketAddress,
+    net::websocket_address::{WebSocketAddress, declare_websocket},
     node::calls::{ClientRef, OutgoingCall},
     node::requests,
     node::resolver::ResolverThread,

@@ -337,8 +337,15 @@ impl StationSettings {
         self
     }
 
-    /// Takes out the stores, for the driver to run.
-    #[doc(hidden)]
+    /// Sets the address, and the stores that the core's settings name already.
+    #[cfg(feature = "station")]
+    pub(crate) fn hosted(mut self, listen: ListenAddress, stores: Stores) -> Self {
+        (self.listen, self.stores) = (Some(listen), stores);
+        self
+    }
+
+    /// Takes out the stores, for a loop of your own to [start](Stores::start). Do that before you
+    /// pass the settings to mio's `PollDriver`.
     pub fn take_stores(&mut self) -> Stores {
         std::mem::take(&mut self.stores)
     }

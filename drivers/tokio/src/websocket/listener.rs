@@ -80,12 +80,8 @@ impl WebSocketListener {
     }
 
     /// Tells a station who can reach it through this listener.
-    #[doc(hidden)]
-    pub fn declare(&self, config: tidings::StationConfig) -> tidings::StationConfig {
-        match self.proxies.is_empty() {
-            true => config.listen_on(self.address.ip()),
-            false => config.behind_proxy(),
-        }
+    pub(crate) fn declare(&self, config: tidings::StationConfig) -> tidings::StationConfig {
+        tidings_common::declare_websocket(config, self.address, !self.proxies.is_empty())
     }
 
     pub(super) fn allows(&self, origin: &str) -> bool {

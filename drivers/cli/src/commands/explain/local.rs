@@ -3,6 +3,7 @@
 
 use tidings::LinkError;
 use tidings::wire::cbor::CborFault;
+use tidings_common::station::log::MESH;
 
 /// A name, its meaning and the next step.
 pub(super) type Row = [&'static str; 3];
@@ -37,12 +38,6 @@ pub(super) fn all() -> impl Iterator<Item = (&'static str, Row)> {
     });
     let sets = SETS.into_iter();
     links.chain(sets.flat_map(|(heading, rows)| rows.iter().map(move |row| (heading, *row))))
-}
-
-/// The next step for one of the mesh's own reasons.
-pub(crate) fn mesh_advice(reason: &str) -> Option<&'static str> {
-    let found = MESH.iter().find(|[text, ..]| *text == reason);
-    found.map(|[.., advice]| *advice)
 }
 
 const EXPORTS: &[Row] = &[
@@ -151,69 +146,6 @@ const FLASH: &[Row] = &[
         "store_failed",
         "the store keeps failing a request, which the outbox repeats at least every five minutes",
         "check the flash, and that the store's sizes suit the slots and max_len",
-    ],
-];
-
-const MESH: &[Row] = &[
-    [
-        "not_a_peer",
-        "a station that is not listed here tried to join",
-        "add it with --peer, or remove this station from its list",
-    ],
-    [
-        "mesh_mismatch",
-        "the two stations have different mesh names",
-        "give all stations the same --mesh-name",
-    ],
-    [
-        "mesh_unsupported",
-        "the other station has no mesh support, or a max_frame below 4096",
-        "upgrade that station, or raise its max_frame",
-    ],
-    [
-        "too_many_claims",
-        "a peer asked for more topics and filters than the limit allows",
-        "raise station.limits.claims_per_peer",
-    ],
-    [
-        "peer_failed",
-        "a peer is not connected",
-        "explain the reason that comes with it",
-    ],
-    [
-        "peer_reconnecting",
-        "the link to a peer has ended, and the station dials again",
-        "nothing, unless it lasts",
-    ],
-    [
-        "peer_rules",
-        "the result of comparing a peer's access rules has changed",
-        "explain the reason, if one comes with it",
-    ],
-    [
-        "no_address",
-        "a program added a peer to the core without an address to dial",
-        "use the driver's add_peer",
-    ],
-    [
-        "key_in_use",
-        "a second station has the key of a connected one, so the peer keeps the first",
-        "stop one of the two stations with this key. to try out a backup, start it with --alone",
-    ],
-    [
-        "rules_differ",
-        "a peer has other access rules, so a node that one station refuses may use the other",
-        "give all stations the same --trust, --admit, --may-publish, --may-subscribe, --presence and --sealed",
-    ],
-    [
-        "rules_unknown",
-        "a peer cannot compare its access rules, and cannot enforce permissions",
-        "upgrade that station",
-    ],
-    [
-        "misrouted_anycast",
-        "a peer sent an anycast that no subscriber here could take",
-        "publish it again if it is still needed",
     ],
 ];
 

@@ -10,13 +10,10 @@ use tidings::{SlowSubscribers, StationConfig};
 
 use super::{Access, drill};
 use crate::commands::monitor::RenewalMetrics;
-use crate::settings::admission::AdmissionSettings;
 use crate::settings::backbone::{BackboneSettings, Host};
 use crate::settings::config::Config;
-use crate::settings::deployment;
-use crate::settings::keep::KeepSettings;
+use crate::settings::flags::{AdmissionFlags, Flags, KeepFlags, WebSocketFlags};
 use crate::settings::station::StationPart;
-use crate::settings::websocket::WebSocketSettings;
 use crate::terminal::exit::Failure;
 use crate::values::names::Names;
 use crate::values::parse;
@@ -62,11 +59,11 @@ pub(crate) struct StationArgs {
     #[arg(long, value_name = "HOST:PORT", value_parser = parse::socket_address)]
     metrics: Option<SocketAddr>,
     #[command(flatten)]
-    pub(crate) websocket: WebSocketSettings,
+    pub(crate) websocket: Flags<WebSocketFlags>,
     #[command(flatten)]
-    pub(crate) admission: AdmissionSettings,
+    pub(crate) admission: Flags<AdmissionFlags>,
     #[command(flatten)]
-    pub(crate) keep: KeepSettings,
+    pub(crate) keep: Flags<KeepFlags>,
     #[command(flatten)]
     backbone: BackboneSettings,
     /// The realm of `tidings up`, which no accident may open.
@@ -109,10 +106,10 @@ impl StationArgs {
             drill::release_ports(&mut settings);
             drill::use_download(&mut settings, self.config.as_deref());
         }
-        settings.key = self.key.or(settings.key);
-        settings.listen = self.listen.or(settings.listen);
+        settings.key = self.key.or_else(|| settings.key.take());
+        settings.listen = self.listen.or_else(|| settings.listen.take());
         settings.metrics = self.metrics.or(settings.metrics);
-        settings.websocket.override_with(self.websocket)?;
+        settings.websocket.override_with(self.websocket.0)?;
         if let Some(ring) = self.ring {
             settings.limits.ring_items = usize::try_from(ring).unwrap_or(usize::MAX);
         }
@@ -128,7 +125,7 @@ impl StationArgs {
         if !self.peers.is_empty() {
             settings.peers = self.peers;
         }
-        settings.admission.override_with(self.admission)?;
+        settings.admission.override_with(self.admission.0)?;
         settings.backbone.override_with(self.backbone);
         settings.host = self.host;
         let has_backbone = settings.backbone.is_requested();
@@ -136,7 +133,7 @@ impl StationArgs {
             // The folder of `up` names a data folder until it has saved its backbone.
             settings.admission.data = None;
         }
-        settings.keep.override_with(self.keep, has_backbone)?;
+        settings.keep.override_with(self.keep.0, has_backbone)?;
         if self.alone {
             drill::isolate(&mut settings);
         }
@@ -148,7 +145,7 @@ impl StationArgs {
             let checked = settings.admission.check_private(name);
             checked.map_err(|why| Failure::usage(format!("cannot serve realm {name:?}: {why}")))?;
         }
-        match deployment::check(&mut settings).into_iter().next() {
+        match settings.check_deployment().into_iter().next() {
             Some((_, why)) => Err(Failure::usage(why)),
             None => Ok(settings),
         }

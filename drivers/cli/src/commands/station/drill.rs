@@ -64,10 +64,13 @@ pub(super) fn isolate(settings: &mut StationPart) {
     {
         settings.listen = Some(on_loopback(listen.secure, listen.socket.port()));
     }
-    let others = [&mut settings.metrics, &mut settings.websocket.address];
-    for address in others.into_iter().flatten().filter(|at| is_exposed(at)) {
-        address.set_ip(Ipv4Addr::LOCALHOST.into());
-    }
+    let confine = |address: &mut Option<SocketAddr>| {
+        if let Some(address) = address.as_mut().filter(|at| is_exposed(at)) {
+            address.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
+    };
+    confine(&mut settings.metrics);
+    confine(&mut settings.websocket.address);
 }
 
 fn is_exposed(address: &SocketAddr) -> bool {

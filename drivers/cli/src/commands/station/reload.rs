@@ -8,14 +8,15 @@
 use serde_json::json;
 use tidings::NodeId;
 use tidings_common::PeerAddress;
+use tidings_common::station::StationLog;
+use tidings_common::station::settings::deployment::reload_refusal;
+use tidings_common::station::startup::warn_of_rules;
 use tidings_tokio::StationServer;
 use tracing::Level;
 
 use super::StationArgs;
-use crate::settings::deployment;
-use crate::settings::restart;
 use crate::settings::station::StationPart;
-use crate::startup::station::{NO_MESH_KEY, warn_of_rules};
+use crate::startup::station::NO_MESH_KEY;
 use crate::terminal::exit::Failure;
 use crate::terminal::signals::Hangups;
 use crate::terminal::stderr::log_event;
@@ -31,40 +32,29 @@ pub(super) struct Reloader {
 
 impl Reloader {
     /// Reads the file, applies it and logs the result. Returns the settings if they are valid.
-    pub(super) fn reload(&self, station: &StationServer) -> Option<StationPart> {
+    pub(super) fn reload(&self, station: &StationServer, log: &StationLog) -> Option<StationPart> {
         let result = self.args.clone().into_settings().and_then(|mut settings| {
-            self.apply(station, &mut settings)?;
+            self.apply(station, &mut settings, log)?;
             Ok(settings)
         });
-        let log_failure = |failure: &Failure| {
-            let message = format!("reload failed, and nothing has changed: {failure}");
-            log_event(Level::ERROR, message, json!({ "code": "reload_failed" }));
-        };
-        result.inspect_err(log_failure).ok()
+        result.inspect_err(|why| log.reload_failed(why)).ok()
     }
 
-    fn apply(&self, station: &StationServer, settings: &mut StationPart) -> Result<(), Failure> {
+    fn apply(
+        &self,
+        station: &StationServer,
+        settings: &mut StationPart,
+        log: &StationLog,
+    ) -> Result<(), Failure> {
         // The station keeps its listeners and its stores, whatever the file now says about them.
         settings.admission.is_exposed = self.initial.admission.is_exposed;
         let peers = self.check(station, &settings.peers)?;
         let withdrawn = (self.args.access)
             .reload(&station.handle(), &settings.admission)
-            .map_err(|error| {
-                Failure::usage(match deployment::mistake(&error) {
-                    Some((_, why)) => {
-                        format!("{why}. a new address or data folder needs a restart")
-                    }
-                    None => error.to_string(),
-                })
-            })?;
+            .map_err(|error| Failure::usage(reload_refusal(&error)))?;
         let (added, removed) = replace_peers(station, &peers);
-        warn_of_rules(settings);
-        let keys = restart::changed_keys(&self.initial, settings);
-        if !keys.is_empty() {
-            let message = format!("restart the station to apply {}", keys.join(", "));
-            let fields = json!({ "code": "restart_needed", "settings": keys });
-            log_event(Level::WARN, message, fields);
-        }
+        warn_of_rules(settings, log);
+        log.restart_needed(&self.initial.changed_keys(settings));
         let message = format!(
             "reloaded: peers added {added}, peers removed {removed}, subscriptions withdrawn {withdrawn}"
         );

@@ -15,7 +15,6 @@ use super::station_file;
 use crate::files::tomlfile;
 use crate::settings::config::Config;
 use crate::settings::keep::kept_text;
-use crate::settings::restart;
 use crate::settings::station::{DEFAULT_LISTEN, StationPart};
 use crate::terminal::exit::Failure;
 use crate::terminal::stderr::log;
@@ -79,7 +78,7 @@ pub(crate) fn read(folder: &Folder) -> Result<(DocumentMut, StationPart), Failur
 }
 
 fn lost_flags(used: &StationPart, next: &StationPart) -> Vec<String> {
-    let changed = restart::changed_keys(next, used);
+    let changed = next.changed_keys(used);
     let changed = changed.iter().map(|key| key.trim_start_matches("station."));
     let mut keys = Vec::from_iter(changed.filter(|key| !is_retained(key, used, next)));
     let rules = used.admission.entries().into_iter();

@@ -16,7 +16,6 @@ use std::{fs, io};
 use tidings::NodeId;
 use tidings_common::StationAddress;
 
-pub(crate) use self::settings::is_relay_file;
 pub(super) use self::watch::Watch;
 use super::folder::{Folder, read_id};
 use crate::terminal::exit::Failure;

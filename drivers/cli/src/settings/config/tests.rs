@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use tidings::{ClientConfig, ClientLimits, StationConfig, StationLimits};
 use tidings_common::formats::node_limits::{NODE_LIMITS, SOURCE_LIMITS};
+use tidings_common::station::settings::{CONNECTION_LIMITS, STATION_LIMITS};
 use tidings_tokio::ConnectionLimits;
 
 use super::*;

@@ -8,6 +8,7 @@ use tidings_nats::{Backbone, BackboneError};
 use crate::settings::keep::KeepSettings;
 use crate::startup::new_logs;
 use crate::terminal::exit::Failure;
+use crate::terminal::stderr::station_log;
 
 /// Looks for the streams of the realms whose age is left to their log.
 pub(super) async fn find(
@@ -36,7 +37,7 @@ pub(super) fn check(
             None => without_age.push(name),
         }
     }
-    new_logs::check(&without_age, |name| {
+    new_logs::check(&without_age, &station_log(), |name| {
         let past = past.realms.get(&RealmId::of_name(name));
         absent.are_lost || past.is_some_and(|past| past.bookmark.is_some() || past.local.is_some())
     })?;

@@ -109,7 +109,7 @@ fn an_evicting_log_takes_everything_and_names_the_member_that_filled_it(
 ) -> Outcome {
     let flags = "--keep demo=forever --keep-bytes 1MiB --keep-full evict";
     let realm = &mut cell.open(flags, &["shop", "camera"])?;
-    realm.await_log(realm.front(), "forever", "refuse")?;
+    realm.await_line(realm.front(), "forever", "refuse")?;
     realm.leave_a_reader_behind()?;
     realm.shell.must(&realm.camera(30, ""))?;
     for host in realm.serving() {
@@ -128,7 +128,7 @@ fn a_lower_age_warns_and_gives_a_gap_for_what_it_removes(cell: &mut Cell) -> Out
     // On a backbone, a station can still serve an expired order that it has read in time.
     realm.shell.must("sleep 2")?;
     realm.change_settings("--keep demo=2s")?;
-    realm.await_log(realm.front(), "the shorter age removes", "")?;
+    realm.await_line(realm.front(), "the shorter age removes", "")?;
     realm.serving().try_for_each(|host| realm.await_gap(host))
 }
 
@@ -154,7 +154,7 @@ fn a_reload_applies_a_rule_and_leaves_the_size_to_a_restart(cell: &mut Cell) -> 
     for host in realm.serving() {
         realm.set(host, "keep_bytes", &keys)?;
         realm.process(host).running.signal("-HUP");
-        realm.await_log(host, "restart the station to apply", "station.keep_bytes")?;
+        realm.await_line(host, "restart the station to apply", "station.keep_bytes")?;
         realm.await_line(host, "reloaded: ", "")?;
         let run = realm.run("shop", host, &format!("pub {ORDERS} -m order"));
         assert!(
@@ -189,12 +189,10 @@ impl Realm<'_> {
         format!("tidings pub {CAMERA} {file} --config camera/node.toml {flags}")
     }
 
-    /// Waits for a report with this code. The command adds a label and the camera's id, and only
-    /// `up` knows its name.
+    /// Waits for a report with this code, a label and the camera's id. Only `up` adds its name.
     fn await_camera(&self, host: usize, code: &str, label: &str) -> Outcome {
-        self.await_line(host, code, "")?;
         let id = self.shell.id("camera", "camera/node.key")?;
-        self.await_log(host, &format!("{code}; {label}"), &id)
+        self.await_line(host, &format!("{code}; {label}"), &id)
     }
 
     /// Waits until a replay has exactly those pictures, in order.
@@ -239,14 +237,6 @@ impl Realm<'_> {
         })
     }
 
-    /// Like [`await_line`](Self::await_line), for a line that only the command writes.
-    fn await_log(&self, host: usize, first: &str, second: &str) -> Outcome {
-        match self.has_command_log() {
-            true => self.await_line(host, first, second),
-            false => Ok(()),
-        }
-    }
-
     /// Waits until a line of a host's log has both parts.
     fn await_line(&self, host: usize, first: &str, second: &str) -> Outcome {
         eventually(|| {
@@ -268,7 +258,7 @@ impl Realm<'_> {
     fn monitor(&mut self) -> Outcome<Option<SocketAddr>> {
         let host = self.front();
         self.stop(host);
-        if !self.has_command_log() {
+        if !self.has_monitor() {
             return self.await_service().map(|()| None);
         }
         self.set(host, "metrics", "metrics = '127.0.0.1:0'")?;

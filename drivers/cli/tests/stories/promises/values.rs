@@ -111,9 +111,7 @@ fn a_kept_value_outlasts_its_log_its_key_and_its_publisher(cell: &mut Cell) -> O
     // Any entry in the log would keep the publisher's term alive too.
     realm.change_settings("--keep demo=1s")?;
     let log = realm.process(realm.far()).err();
-    if realm.has_command_log() {
-        assert!(log.contains("1 are older than the log"), "{log}");
-    }
+    assert!(log.contains("1 are older than the log"), "{log}");
     realm.script(
         "pump$ read 'demo/acme/**' ~>
         $ tidings invite team --revoke desk

@@ -44,13 +44,9 @@ fn a_job_without_a_worker_fails_and_a_station_warns_of_a_mere_reader(cell: &mut 
         let has_step = run.err.contains("no_worker") && run.err.contains("tidings sub --worker");
         assert!(run.code == 4 && has_step, "{run:?}");
     };
-    let (cause, detail) = match realm.has_command_log() {
-        true => ("has --worker", JOBS),
-        false => ("only_readers", ""),
-    };
     let warnings = |host| {
         let log = realm.process(host).err();
-        let lines = log.lines().filter(|it| it.contains(cause));
+        let lines = log.lines().filter(|it| it.contains("has --worker"));
         Vec::from_iter(lines.map(String::from))
     };
     let watcher = sub("watcher", "--count 1")?;
@@ -68,7 +64,7 @@ fn a_job_without_a_worker_fails_and_a_station_warns_of_a_mere_reader(cell: &mut 
         }
     }
     for warning in realm.serving().flat_map(warnings) {
-        assert!(warning.contains(detail), "{warning}");
+        assert!(warning.contains(JOBS), "{warning}");
     }
 
     let worker = sub("worker", "--worker --count 100")?;

@@ -1,5 +1,5 @@
-//! Escapes invisible characters in a member's name before it is shown, so that one name cannot pass
-//! for another.
+//! Prepares members' names and other users' text for a log or a terminal, so that one name cannot
+//! pass for another, and no text can control the terminal.
 
 use std::borrow::Cow;
 
@@ -29,4 +29,34 @@ fn is_invisible(c: char) -> bool {
                 | 0xfe00..=0xfe0f | 0xfeff | 0xffa0 | 0xfff0..=0xfff8 | 0x1bca0..=0x1bca3
                 | 0x1d173..=0x1d17a | 0xe0000..=0xe0fff
         )
+}
+
+/// Escapes control characters other than tab, so that text cannot control a terminal.
+pub fn printable(text: &str) -> String {
+    escape_controls(text, |c| c.escape_default().to_string())
+}
+
+pub fn escape_controls(text: &str, escape: fn(char) -> String) -> String {
+    let mut safe = String::with_capacity(text.len());
+    for c in text.chars() {
+        // Unicode's line separators and direction overrides also rearrange a line.
+        let rearranges = matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if (c.is_control() && c != '\t') || rearranges {
+            safe += &escape(c);
+        } else {
+            safe.push(c);
+        }
+    }
+    safe
+}
+
+/// Joins the first few items, and counts the others.
+pub fn some_of(items: impl ExactSizeIterator<Item = String>) -> String {
+    const SHOWN: usize = 5;
+    let more = items.len().saturating_sub(SHOWN);
+    let shown = Vec::from_iter(items.take(SHOWN)).join(", ");
+    match more {
+        0 => shown,
+        _ => format!("{shown} and {more} more"),
+    }
 }

@@ -1,11 +1,12 @@
 //! Parses the values that users type, such as durations, sizes, ids and paths. Flags and files
 //! accept the same forms. It also formats counts and durations for output.
 
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytesize::ByteSize;
-use tidings::{KeyId, NodeId, topic};
+use tidings::{KeyId, NodeId, SlowSubscribers, topic};
 use tidings_text::{DurationError, check_duration_units, grouped, parse_duration};
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
@@ -130,6 +131,40 @@ pub fn path(folder: &Path, path: &Path) -> PathBuf {
         (Ok(rest), Some(home)) if !folder.join("~").exists() => home.join(rest),
         _ => folder.join(path),
     }
+}
+
+/// A node id, with or without `node:` before it.
+pub fn node(text: &str) -> Result<NodeId, String> {
+    node_id(text.trim().strip_prefix("node:").unwrap_or(text))
+}
+
+/// What follows `name:` in a rule or a source.
+pub fn member_name(text: &str) -> Result<String, String> {
+    match topic::is_member_name(text) {
+        true => Ok(text.to_owned()),
+        false => Err("write name: and the name of one invited member, such as name:office".into()),
+    }
+}
+
+/// `wait` or `skip`.
+pub fn slow_subscribers(text: &str) -> Result<SlowSubscribers, String> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "wait" => Ok(SlowSubscribers::Wait),
+        "skip" => Ok(SlowSubscribers::Skip),
+        _ => Err("write wait or skip".to_owned()),
+    }
+}
+
+/// Resolves `HOST:PORT`. It also accepts the URL that a station logs.
+pub fn socket_address(text: &str) -> Result<SocketAddr, String> {
+    let text = text.trim().trim_start_matches("http://");
+    let host = text.split_once('/').map_or(text, |(host, _)| host);
+    let found = host
+        .to_socket_addrs()
+        .map_err(|error| format!("{error}; write HOST:PORT, such as 127.0.0.1:7401"))?;
+    found
+        .min_by_key(SocketAddr::is_ipv6)
+        .ok_or_else(|| "the host has no address".to_owned())
 }
 
 #[cfg(test)]

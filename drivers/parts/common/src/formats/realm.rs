@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use tidings::{KeyId, RealmId};
 
+use super::FileError;
+
 pub const NAME_RULE: &str = "a realm's name has 1 to 255 bytes";
 
 /// The realm with this name, or `None` if the name is invalid (WIRE.md section 4).
@@ -47,6 +49,16 @@ pub fn check_trust(trust: &[(RealmId, KeyId)]) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Adds the keys of `--trust` to those of the file. A flag replaces the file's key for its realm.
+pub fn override_trust(
+    file: &[(RealmId, KeyId)],
+    flags: &[(RealmId, KeyId)],
+) -> Result<Vec<(RealmId, KeyId)>, FileError> {
+    check_trust(flags).map_err(|why| FileError::new(format!("cannot use --trust: {why}")))?;
+    let keys: BTreeMap<_, _> = file.iter().chain(flags).copied().collect();
+    Ok(keys.into_iter().collect())
 }
 
 /// The name given, or the first segment of `topic`.

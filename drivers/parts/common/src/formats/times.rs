@@ -19,3 +19,10 @@ pub fn duration(duration: Duration) -> String {
         _ => format!("{} h {} min", minutes / 60, minutes % 60),
     }
 }
+
+/// Describes a clock that is `ahead_ms` ahead of another, as in `about 7 min behind`.
+pub fn clock_offset(ahead_ms: i64) -> String {
+    let minutes = tidings_text::grouped((ahead_ms.unsigned_abs() + 30_000) / 60_000);
+    let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
+    format!("about {minutes} min {side}")
+}

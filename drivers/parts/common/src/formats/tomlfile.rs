@@ -301,6 +301,13 @@ impl<'t> Section<'t> {
         self.read(key, context, |value| read(text(value)?))
     }
 
+    /// Reports `key` if it is present, with this reason in place of "no such key".
+    pub fn refuse(&mut self, key: &str, context: &mut Context<'_>, why: &str) {
+        if self.values.remove(key).is_some() {
+            context.report(&self.key(key), why);
+        }
+    }
+
     /// Reports `key` if it is missing.
     pub fn require(&self, key: &str, context: &mut Context<'_>) {
         if !self.values.contains_key(key) {

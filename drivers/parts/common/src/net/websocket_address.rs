@@ -3,10 +3,19 @@
 //! the WebSocket's messages.
 
 use core::fmt;
+use core::net::SocketAddr;
 
-use tidings::NodeId;
+use tidings::{NodeId, StationConfig};
 
 use crate::StationAddress;
+
+/// Tells a station who can reach it through a WebSocket listener on this address.
+pub fn declare_websocket(config: StationConfig, at: SocketAddr, has_proxy: bool) -> StationConfig {
+    match has_proxy {
+        true => config.behind_proxy(),
+        false => config.listen_on(at.ip()),
+    }
+}
 
 /// `ws[s]://NODE_ID@HOST[:PORT][/PATH]`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,8 +4,8 @@
 //! The file is derived from the settings in the folder of `tidings up`.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::Path;
 
+use tidings_common::station::startup::RELAY_HEAD;
 use toml_edit::{Array, DocumentMut, Item, Table, Value, value};
 
 use super::Untrusted;
@@ -14,8 +14,6 @@ use crate::commands::up::last_start;
 use crate::files::tomlfile;
 use crate::terminal::exit::Failure;
 use crate::values::realm;
-
-const HEAD: &str = "# An untrusted station. Start it with tidings station --config FILE.\n";
 
 /// The keys that concern only the host of `up`.
 const LOCAL_KEYS: [&str; 6] = [
@@ -99,7 +97,7 @@ impl Untrusted {
         station.sort_values();
         let mut document = DocumentMut::new();
         document.insert("station", Item::Table(station));
-        Ok(format!("{HEAD}{document}"))
+        Ok(format!("{RELAY_HEAD}{document}"))
     }
 
     /// The WebSocket listener in the settings that it was last given.
@@ -109,13 +107,6 @@ impl Untrusted {
         let listener = document.get("station")?.get("websocket")?;
         listener.as_str()?.parse().ok()
     }
-}
-
-/// Whether `invite` has written this configuration file for an untrusted station.
-pub(crate) fn is_relay_file(file: &Path) -> bool {
-    // A pipe has been read already.
-    file.is_file()
-        && tomlfile::read_config(file).is_ok_and(|text| text.starts_with(HEAD.trim_end()))
 }
 
 /// A rented host often does not have its public address itself, so it listens on all.
@@ -145,4 +136,27 @@ fn bare_value(plain: &Value) -> Value {
     };
     bare.decor_mut().clear();
     bare
+}
+
+#[cfg(test)]
+mod tests {
+    use tidings_common::station::StationFile;
+
+    use super::*;
+
+    #[test]
+    fn a_program_reads_exactly_the_keys_that_an_untrusted_station_gets() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let error = |key: &str| {
+            std::fs::write(&file, format!("[station]\n{key} = true\n")).unwrap();
+            StationFile::load(&file).unwrap_err().to_string()
+        };
+        let unknown = error("something_else");
+        let mut known = Vec::from_iter(unknown.split_once("are: ").unwrap().1.split(", "));
+        known.sort_unstable();
+        assert_eq!(known, SHARED_KEYS);
+        for key in LOCAL_KEYS {
+            assert!(error(key).contains("only the command reads"), "{key}");
+        }
+    }
 }

@@ -16,19 +16,20 @@ use tidings_store::internal::backups::backup_date;
 use tidings_store::internal::logs::{log_file, realms_in};
 
 use super::logs::{check_all_are_kept, how_long};
-use crate::settings::keep::reads_as_age;
-use crate::settings::station::StationPart;
-use crate::terminal::exit::Failure;
-use crate::terminal::stderr::log;
+use crate::formats::FileError;
+use crate::station::StationLog;
+use crate::station::settings::StationTable;
+use crate::station::settings::keep::reads_as_age;
 
 /// Checks the kept realms against the logs in the data folder. Call it before anything writes
 /// there, because the next start would take those files for the remains of a lost log.
 ///
 /// `was_kept` gets the folder and a realm's name, and adds what the caller knows of earlier runs.
-pub(crate) fn check_folder(
-    settings: &StationPart,
+pub fn check_folder(
+    settings: &StationTable,
+    log: &StationLog,
     was_kept: impl Fn(&Path, &str) -> bool,
-) -> Result<(), Failure> {
+) -> Result<(), FileError> {
     let Some(data) = &settings.admission.data else {
         return Ok(());
     };
@@ -40,19 +41,25 @@ pub(crate) fn check_folder(
     }
     let mut absent = settings.keep.without_age();
     absent.retain(|name| !log_file(data, RealmId::of_name(name)).exists());
-    check(&absent, |name| was_kept(data, name) || has_lost(data, name))?;
-    remove_unused(settings)
+    check(&absent, log, |name| {
+        was_kept(data, name) || has_lost(data, name)
+    })?;
+    remove_unused(settings, log)
 }
 
 /// Decides about the realms that have neither a log nor an age.
-pub(super) fn check(absent: &[&str], is_lost: impl Fn(&str) -> bool) -> Result<(), Failure> {
+pub fn check(
+    absent: &[&str],
+    log: &StationLog,
+    is_lost: impl Fn(&str) -> bool,
+) -> Result<(), FileError> {
     let new = absent.iter().filter(|name| !is_lost(name));
     // In `--keep demo --keep 30d`, the second flag is the mistake.
     if let Some(name) = new.min_by_key(|name| !reads_as_age(name)) {
         return Err(refusal(name));
     }
     for name in absent {
-        log(format_args!(
+        log.note(format_args!(
             "warning: realm {name:?} has no log and no age, so its new log keeps facts {}. to choose the age, write --keep {name}=AGE",
             how_long(Retention::default().age)
         ));
@@ -60,8 +67,8 @@ pub(super) fn check(absent: &[&str], is_lost: impl Fn(&str) -> bool) -> Result<(
     Ok(())
 }
 
-fn refusal(name: &str) -> Failure {
-    Failure::usage(match reads_as_age(name) {
+fn refusal(name: &str) -> FileError {
+    FileError::new(match reads_as_age(name) {
         true => format!(
             "cannot keep realm {name:?}: that is an age, and not a realm's name. write both, as in --keep demo=30d"
         ),
@@ -89,14 +96,14 @@ fn files_of(data: &Path, realm: RealmId) -> Vec<PathBuf> {
 }
 
 /// Removes the logs that have never had an entry, unless the settings keep their realms.
-pub(crate) fn remove_unused(settings: &StationPart) -> Result<(), Failure> {
+pub(super) fn remove_unused(settings: &StationTable, log: &StationLog) -> Result<(), FileError> {
     let Some(data) = &settings.admission.data else {
         return Ok(());
     };
     for realm in unkept(data, settings) {
         if is_unused(data, realm) {
             remove(data, realm)?;
-            log(format_args!(
+            log.note(format_args!(
                 "removed {}, the empty log of a realm that this run does not keep",
                 log_file(data, realm).display()
             ));
@@ -106,22 +113,22 @@ pub(crate) fn remove_unused(settings: &StationPart) -> Result<(), Failure> {
 }
 
 /// The realms that have a log, but that the settings do not keep.
-fn unkept(data: &Path, settings: &StationPart) -> Vec<RealmId> {
+fn unkept(data: &Path, settings: &StationTable) -> Vec<RealmId> {
     let kept = Vec::from_iter(settings.keep.realms().into_keys().map(RealmId::of_name));
     Vec::from_iter(realms_in(data).into_iter().filter(|it| !kept.contains(it)))
 }
 
 /// Whether an existing log has never had an entry.
-pub(crate) fn is_unused(data: &Path, realm: RealmId) -> bool {
+pub fn is_unused(data: &Path, realm: RealmId) -> bool {
     LogStore::open(data, realm).is_ok_and(|store| store.contents().extent.last == 0)
 }
 
 /// Removes a log with all its files.
-pub(crate) fn remove(data: &Path, realm: RealmId) -> Result<(), Failure> {
+pub fn remove(data: &Path, realm: RealmId) -> Result<(), FileError> {
     files_of(data, realm).iter().try_for_each(|file| {
         fs::remove_file(file).map_err(|error| {
             let file = file.display();
-            Failure::usage(format!(
+            FileError::new(format!(
                 "cannot remove the unused {file}: {error}. move it away"
             ))
         })

@@ -1,21 +1,16 @@
 //! Reads, checks and applies the rules for who may ask a station which members are connected, as
 //! `tidings who` does. They come from `--presence` and from the key `presence` of `[station]`.
 
-use clap::Args;
 use tidings::{AccessRules, Admission, KeyId, RealmId};
 
 use super::permissions::{Mistake, Rule, parse_rule, who_text};
-use crate::files::tomlfile::{Context, Section};
+use crate::formats::tomlfile::{Context, Section};
 
 const KEY: &str = "presence";
 
-#[derive(Clone, Debug, Default, Args)]
-pub(crate) struct PresenceSettings {
-    /// Which members may ask who is connected, in a realm or in all other trusted ones: members,
-    /// none, node:ID, name:NAME or org:NAME; repeatable; the realm's own key always may [default:
-    /// none]
-    #[arg(long, value_name = "[REALM=]WHO", value_parser = parse_rule)]
-    presence: Vec<Rule>,
+#[derive(Clone, Debug, Default)]
+pub struct PresenceSettings {
+    pub presence: Vec<Rule>,
 }
 
 impl PresenceSettings {
@@ -33,7 +28,7 @@ impl PresenceSettings {
     }
 
     /// The rules for the realms about which `file` says nothing, as its key and their entries.
-    pub(crate) fn missing_from(&self, file: &Self) -> Vec<(&'static str, String)> {
+    pub fn missing_from(&self, file: &Self) -> Vec<(&'static str, String)> {
         let entry = |(name, who): &Rule| match name {
             Some(name) => (KEY, format!("{name}={}", who_text(who))),
             None => (KEY, who_text(who)),

@@ -3,36 +3,26 @@
 
 use std::collections::BTreeSet;
 
-use clap::Args;
 use tidings::{AccessRules, Admission, RealmId, topic};
 
-use crate::files::tomlfile::{Context, Section};
-use crate::values::{parse, realm};
+use crate::formats::tomlfile::{Context, Section};
+use crate::formats::{parse, realm};
 
 /// A filter, and the nodes that may use it. Its first segment names its realm.
-type Permission = (String, Admission);
+pub type Permission = (String, Admission);
 
 /// A realm's name and the nodes of its rule. `None` stands for all realms without one.
-pub(crate) type Rule = (Option<String>, Admission);
+pub type Rule = (Option<String>, Admission);
 
-#[derive(Clone, Debug, Default, Args)]
-pub(crate) struct PermissionSettings {
-    /// Who may publish on these topics: open, members, none, node:ID, name:NAME, org:NAME, or own
-    /// for the member whose name stands at the first *; repeatable; all other publications of that
-    /// realm are refused
-    #[arg(long, value_name = "FILTER=WHO", value_parser = parse_permission)]
-    may_publish: Vec<Permission>,
-    /// Who may subscribe inside this filter; repeatable; all other subscriptions of that realm are
-    /// refused
-    #[arg(long, value_name = "FILTER=WHO", value_parser = parse_permission)]
-    may_subscribe: Vec<Permission>,
-    /// Refuse unsealed publications on these topics, such as 'demo/acme/**'; repeatable
-    #[arg(long, value_name = "FILTER", value_parser = parse_filter)]
-    pub(crate) sealed: Vec<String>,
+#[derive(Clone, Debug, Default)]
+pub struct PermissionSettings {
+    pub may_publish: Vec<Permission>,
+    pub may_subscribe: Vec<Permission>,
+    pub sealed: Vec<String>,
 }
 
 /// The key of a rule that cannot do what it says, and the reason.
-pub(crate) type Mistake = (&'static str, String);
+pub type Mistake = (&'static str, String);
 
 impl PermissionSettings {
     pub(super) fn read(section: &mut Section<'_>, context: &mut Context<'_>) -> Self {
@@ -57,7 +47,7 @@ impl PermissionSettings {
     }
 
     /// Replaces the permissions of a realm with one for nobody, in each direction.
-    pub(crate) fn permit_nobody(&mut self, realm: &str) {
+    pub fn permit_nobody(&mut self, realm: &str) {
         let nobody = vec![(format!("{realm}/**"), Admission::Nodes([].into()))];
         self.override_with(Self {
             may_publish: nobody.clone(),
@@ -88,7 +78,7 @@ impl PermissionSettings {
     }
 
     /// Whether the rules let every admitted node publish on some topic of a filter.
-    pub(crate) fn lets_all_publish(&self, filter: &str) -> bool {
+    pub fn lets_all_publish(&self, filter: &str) -> bool {
         let is_for_all = |(rule, who): &Permission| {
             matches!(who, Admission::Open | Admission::Members) && topic::overlaps(rule, filter)
         };
@@ -100,7 +90,7 @@ impl PermissionSettings {
 
     /// The permissions for each realm and direction that `file` leaves open, as its keys and their
     /// entries.
-    pub(crate) fn missing_from(&self, file: &Self) -> Vec<(&'static str, String)> {
+    pub fn missing_from(&self, file: &Self) -> Vec<(&'static str, String)> {
         let publish = self.may_publish.iter().map(|rule| ("may_publish", rule));
         let subscribe = self
             .may_subscribe
@@ -114,7 +104,7 @@ impl PermissionSettings {
             .collect()
     }
 
-    pub(crate) fn apply(&self, rules: AccessRules) -> AccessRules {
+    pub fn apply(&self, rules: AccessRules) -> AccessRules {
         self.add(rules, usize::MAX)
     }
 
@@ -134,7 +124,7 @@ impl PermissionSettings {
     }
 
     /// Finds the first mistaken rule. `admission` has the station's other rules, and is valid.
-    pub(crate) fn mistake(&self, admission: &AccessRules) -> Option<Mistake> {
+    pub fn mistake(&self, admission: &AccessRules) -> Option<Mistake> {
         let filters: Vec<_> = self.filters().collect();
         // `--admit` takes a realm's name, but here that name is a single topic.
         let longer = filters.iter().filter(|(_, filter)| filter.contains('/'));
@@ -167,7 +157,7 @@ fn realm_of(filter: &str) -> RealmId {
 }
 
 /// Parses `[REALM=]WHO`.
-pub(crate) fn parse_rule(text: &str) -> Result<Rule, String> {
+pub fn parse_rule(text: &str) -> Result<Rule, String> {
     let (realm, who) = realm::split_setting(text)?;
     match parse_who(who)? {
         Admission::Own => {
@@ -205,7 +195,7 @@ fn parse_who(text: &str) -> Result<Admission, String> {
 }
 
 /// The inverse of [`parse_who`].
-pub(crate) fn who_text(who: &Admission) -> String {
+pub fn who_text(who: &Admission) -> String {
     match who {
         Admission::Open => "open".to_owned(),
         Admission::Members => "members".to_owned(),
@@ -217,7 +207,7 @@ pub(crate) fn who_text(who: &Admission) -> String {
     }
 }
 
-fn parse_permission(text: &str) -> Result<Permission, String> {
+pub fn parse_permission(text: &str) -> Result<Permission, String> {
     let (filter, who) = text
         .rsplit_once('=')
         .ok_or("write FILTER=WHO, as in demo/news/**=members")?;
@@ -229,7 +219,7 @@ fn parse_permission(text: &str) -> Result<Permission, String> {
 }
 
 /// Spaces around the filter are dropped, because they would select other topics.
-pub(super) fn parse_filter(text: &str) -> Result<String, String> {
+pub fn parse_filter(text: &str) -> Result<String, String> {
     let filter = text.trim();
     topic::check_filter(filter).map_err(|fault| {
         format!(

@@ -4,7 +4,6 @@
 //! the log.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use bytesize::ByteSize;
@@ -12,14 +11,16 @@ use serde_json::{Value, json};
 use tidings::code::{DiagnosticCode, SubscribeRefusal};
 use tidings::diagnostic::Diagnostic;
 use tidings::store::Retention;
+use tidings::tls::TlsFaults;
 use tidings::{NodeId, RefusedRequest, Station};
-use tidings_tokio::{StationServer, TlsFaults};
+use tidings_text::grouped as count;
 use tracing::Level;
 
-use crate::settings::keep::age_text;
-use crate::terminal::format::{clock_offset, count};
-use crate::terminal::stderr::log_event;
-use crate::values::names::{Names, shown, some_of};
+use super::Output;
+use crate::RejectedConnections;
+use crate::formats::names::{shown, some_of};
+use crate::formats::times::clock_offset;
+use crate::station::settings::keep::age_text;
 
 const CLOCK_WARNING: &str =
     "check the clock. until it has held for an hour, only a full log removes entries by it";
@@ -28,15 +29,14 @@ const CLOCK_WARNING: &str =
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Logs the core's diagnostics: the first of a kind at once, and then a count every 10 s.
-#[derive(Clone)]
+#[derive(Debug, Default)]
 pub(super) struct ReportLog {
-    station: Arc<OnceLock<Weak<StationServer>>>,
-    names: Names,
-    shut_out: Arc<Mutex<ShutOut>>,
+    shut_out: ShutOut,
+    logged_faults: TlsFaults,
 }
 
 /// The former members whose requests are refused. The table of names limits their number.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct ShutOut {
     logged: BTreeSet<NodeId>,
     /// Those that have tried again since the last summary.
@@ -45,24 +45,10 @@ struct ShutOut {
 }
 
 impl ReportLog {
-    pub(super) fn new(names: Names) -> Self {
-        let (station, shut_out) = Default::default();
-        Self {
-            station,
-            names,
-            shut_out,
-        }
-    }
-
-    /// Names the station that knows the request behind a refusal.
-    pub(super) fn attach(&self, station: &Arc<StationServer>) {
-        self.station.get_or_init(|| Arc::downgrade(station));
-    }
-
     /// Returns whether a former member's refusal is left to the summary, and logs a due summary.
-    fn sums_up(&self, node: NodeId) -> bool {
-        let mut shut_out = self.shut_out.lock().unwrap_or_else(PoisonError::into_inner);
-        if self.names.get(node).is_none() || shut_out.logged.insert(node) {
+    fn sums_up(&mut self, node: NodeId, out: &Output) -> bool {
+        let shut_out = &mut self.shut_out;
+        if out.names.get(node).is_none() || shut_out.logged.insert(node) {
             return false;
         }
         shut_out.repeating.insert(node);
@@ -74,14 +60,22 @@ impl ReportLog {
             let nodes = std::mem::take(&mut shut_out.repeating).into_iter();
             let message = format!(
                 "former members keep trying, such as {}. tidings top marks their links, and tidings invite --list shows why",
-                some_of(nodes.map(|node| self.names.show(node))),
+                some_of(nodes.map(|node| out.names.show(node))),
             );
-            log_event(Level::WARN, message, json!({ "code": "not_admitted" }));
+            out.event(Level::WARN, message, json!({ "code": "not_admitted" }));
         }
         true
     }
 
-    pub(super) fn log(&self, report: Diagnostic) {
+    /// `station` knows the request behind the report. If `is_traced`, the same log has the driver's
+    /// line about the report, which lacks only that request.
+    pub(super) fn log(
+        &mut self,
+        report: Diagnostic,
+        station: Option<&Station>,
+        is_traced: bool,
+        out: &Output,
+    ) {
         let what = match report.code {
             DiagnosticCode::HandshakeFailed => "handshake refused or failed",
             DiagnosticCode::RegistrationRefused => "subscription refused",
@@ -122,63 +116,34 @@ impl ReportLog {
             DiagnosticCode::ClockJumped if !report.reason.is_empty() => CLOCK_WARNING,
             _ => return,
         };
-        let station = self.station.get().and_then(Weak::upgrade);
         if let ("log_too_small" | "log_evicting" | "log_full" | "backbone_full", Some(station)) =
-            (report.reason, &station)
+            (report.reason, station)
         {
-            let handle = station.handle();
-            let heaviest = handle.with(|station, _| station.reported_publishers().to_vec());
-            let need = handle.with(|station, _| largest_need(station));
-            return self.log_usage(report, what, &heaviest, need);
+            let (heaviest, need) = (station.reported_publishers(), largest_need(station));
+            return log_usage(report, what, heaviest, need, out);
         }
-        let request = station.and_then(|station| {
-            let handle = station.handle();
-            handle.with(|station, _| station.reported_refusal(report.code).cloned())
-        });
+        let request = station.and_then(|station| station.reported_refusal(report.code).cloned());
         let node = request.as_ref().map(|request| request.node);
         let is_shut_out = report.reason == SubscribeRefusal::NotAllowed.text();
-        if is_shut_out && node.is_some_and(|node| self.sums_up(node)) {
+        if is_shut_out && node.is_some_and(|node| self.sums_up(node, out)) {
             return;
         }
-        let request = request.map(|request| (request, &self.names));
-        // If its target is enabled, the driver has logged the report, but not the request.
-        if request.is_some() || !tracing::enabled!(target: "tidings::report", Level::WARN) {
-            log_repeated(report.code, what, report.count, report.reason, request);
+        if request.is_some() || !is_traced {
+            log_repeated(report.code, what, report.count, report.reason, request, out);
         }
     }
 
-    /// Logs that a log reaches its size, who fills it, and which size it needs.
-    fn log_usage(
-        &self,
-        report: Diagnostic,
-        what: &str,
-        heaviest: &[(NodeId, u64)],
-        need: Option<(u64, Retention)>,
-    ) {
-        let (mut message, mut fields) = describe(report.code, what, report.count, report.reason);
-        if !heaviest.is_empty() {
-            let shown = heaviest.iter().map(|&(node, bytes)| {
-                format!("{} with {}", self.names.show(node), ByteSize(bytes))
-            });
-            message += &format!("; heaviest publishers since the start: {}", some_of(shown));
+    /// Logs the TLS handshakes that have failed since the last call.
+    pub(super) fn log_faults(&mut self, faults: TlsFaults, out: &Output) {
+        let (code, what) = (
+            DiagnosticCode::HandshakeFailed,
+            "TLS handshake refused or failed",
+        );
+        for (fault, total) in faults.iter() {
+            let times = total.saturating_sub(self.logged_faults.of(fault));
+            log_repeated(code, what, times, fault.text(), None, out);
         }
-        let publishers = heaviest.iter().map(|&(node, bytes)| {
-            json!({ "node": node.to_string(), "name": self.names.get(node), "bytes": bytes })
-        });
-        fields["publishers"] = publishers.collect();
-        if let Some((needed, retention)) = need {
-            let time = match retention.age {
-                Duration::MAX => "30 more days".to_owned(),
-                age => age_text(age),
-            };
-            message += &format!(
-                ". at its present rate, it needs {} for {time}, but may use {}. raise --keep-bytes",
-                ByteSize(needed),
-                ByteSize(retention.bytes)
-            );
-            fields["needed_bytes"] = needed.into();
-        }
-        log_event(Level::WARN, message, fields);
+        self.logged_faults = faults;
     }
 }
 
@@ -191,35 +156,49 @@ fn largest_need(station: &Station) -> Option<(u64, Retention)> {
         .max_by_key(|(needed, _)| *needed)
 }
 
-/// Logs the connections that never became links.
-#[derive(Default)]
-pub(super) struct ConnectionLog {
-    logged: TlsFaults,
+/// Logs that a log reaches its size, who fills it, and which size it needs.
+fn log_usage(
+    report: Diagnostic,
+    what: &str,
+    heaviest: &[(NodeId, u64)],
+    need: Option<(u64, Retention)>,
+    out: &Output,
+) {
+    let (mut message, mut fields) = describe(report.code, what, report.count, report.reason);
+    if !heaviest.is_empty() {
+        let shown = heaviest
+            .iter()
+            .map(|&(node, bytes)| format!("{} with {}", out.names.show(node), ByteSize(bytes)));
+        message += &format!("; heaviest publishers since the start: {}", some_of(shown));
+    }
+    let publishers = heaviest.iter().map(|&(node, bytes)| {
+            json!({ "node": node.to_string(), "name": out.names.get(node), "bytes": bytes })
+        });
+    fields["publishers"] = publishers.collect();
+    if let Some((needed, retention)) = need {
+        let time = match retention.age {
+            Duration::MAX => "30 more days".to_owned(),
+            age => age_text(age),
+        };
+        message += &format!(
+            ". at its present rate, it needs {} for {time}, but may use {}. raise --keep-bytes",
+            ByteSize(needed),
+            ByteSize(retention.bytes)
+        );
+        fields["needed_bytes"] = needed.into();
+    }
+    out.event(Level::WARN, message, fields);
 }
 
-impl ConnectionLog {
-    pub(super) fn update(&mut self, station: &StationServer) {
-        for rejected in std::iter::from_fn(|| station.rejected_connections()) {
-            let fields = json!({
-                "code": "connection_rejected",
-                "reason": rejected.limit.text(),
-                "count": rejected.count,
-                "address": rejected.last.to_string(),
-            });
-            log_event(Level::WARN, rejected, fields);
-        }
-        let faults = station.tls_faults();
-        for (fault, total) in faults.iter() {
-            log_repeated(
-                DiagnosticCode::HandshakeFailed,
-                "TLS handshake refused or failed",
-                total - self.logged.of(fault),
-                fault.text(),
-                None,
-            );
-        }
-        self.logged = faults;
-    }
+/// Logs connections that a limit has rejected.
+pub(super) fn log_rejected(rejected: RejectedConnections, out: &Output) {
+    let fields = json!({
+        "code": "connection_rejected",
+        "reason": rejected.limit.text(),
+        "count": rejected.count,
+        "address": rejected.last.to_string(),
+    });
+    out.event(Level::WARN, rejected, fields);
 }
 
 fn log_repeated(
@@ -227,7 +206,8 @@ fn log_repeated(
     what: &str,
     times: u64,
     reason: &str,
-    request: Option<(RefusedRequest, &Names)>,
+    request: Option<RefusedRequest>,
+    out: &Output,
 ) {
     if times == 0 {
         return;
@@ -240,7 +220,8 @@ fn log_repeated(
         DiagnosticCode::DeliveryResumed => Level::INFO,
         _ => Level::WARN,
     };
-    if let Some((request, names)) = request {
+    if let Some(request) = request {
+        let names = &out.names;
         message += &format!("; node {}", names.show(request.node));
         if let Some(name) = names.get(request.node) {
             fields["name"] = name.into();
@@ -275,7 +256,7 @@ fn log_repeated(
             fields["clock_offset_ms"] = offset.into();
         }
     }
-    log_event(level, message, fields);
+    out.event(level, message, fields);
 }
 
 /// The next step after the warning about a limit that a growing fleet meets.

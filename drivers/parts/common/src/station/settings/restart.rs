@@ -3,22 +3,24 @@
 
 use tidings::StationConfig;
 
-use super::readers::{Limit, placeholder_key};
-use super::station::{CONNECTION_LIMITS, DEFAULT_LISTEN, STATION_LIMITS, StationPart};
+use super::{CONNECTION_LIMITS, STATION_LIMITS, StationTable};
+use crate::formats::readers::{Limit, placeholder_key};
 
-/// The keys in which `new` differs from `old`, apart from the peers and the access rules.
-pub(crate) fn changed_keys(old: &StationPart, new: &StationPart) -> Vec<String> {
-    let listen = |part: &StationPart| part.listen.clone().unwrap_or_else(|| DEFAULT_LISTEN.into());
-    let ages = |part: &StationPart| {
+/// The keys in which `new` differs from `old`, apart from the access rules. `own` has the host's
+/// further keys, and whether each differs.
+pub fn changed_keys(
+    old: &StationTable,
+    new: &StationTable,
+    own: &[(&'static str, bool)],
+) -> Vec<String> {
+    let ages = |part: &StationTable| {
         let realms = part.keep.realms().into_iter();
         Vec::from_iter(realms.map(|(name, age)| (name.to_owned(), age)))
     };
-    let backbone = |part: &StationPart| format!("{:?}", part.backbone);
     let connections = [old.connection_limits, new.connection_limits];
     let plain = [
-        ("listen", listen(old) != listen(new)),
+        ("listen", old.listen_or_default() != new.listen_or_default()),
         ("key", old.key != new.key),
-        ("metrics", old.metrics != new.metrics),
         ("websocket", old.websocket.address != new.websocket.address),
         (
             "websocket_origins",
@@ -28,7 +30,6 @@ pub(crate) fn changed_keys(old: &StationPart, new: &StationPart) -> Vec<String> 
             "trusted_proxies",
             old.websocket.proxies != new.websocket.proxies,
         ),
-        ("mesh_name", old.mesh_name != new.mesh_name),
         ("data", old.admission.data != new.admission.data),
         ("keep", ages(old) != ages(new)),
         ("keep_bytes", old.keep.bytes() != new.keep.bytes()),
@@ -38,15 +39,13 @@ pub(crate) fn changed_keys(old: &StationPart, new: &StationPart) -> Vec<String> 
         ),
         ("keep_quota", old.keep.quota() != new.keep.quota()),
         ("keep_last", old.keep.keep_last != new.keep.keep_last),
-        ("keep_keys", old.keep_keys != new.keep_keys),
-        ("extend_grants", old.extend_grants != new.extend_grants),
-        ("backbone", backbone(old) != backbone(new)),
         (
             "connection_limits.bound_loopback",
             connections[0].bound_loopback != connections[1].bound_loopback,
         ),
     ];
-    let plain = plain.into_iter().filter(|(_, differs)| *differs);
+    let plain = plain.into_iter().chain(own.iter().copied());
+    let plain = plain.filter(|(_, differs)| *differs);
     let default = || StationConfig::new(placeholder_key());
     let keys = plain
         .map(|(key, _)| key)

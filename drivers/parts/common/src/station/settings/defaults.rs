@@ -4,10 +4,10 @@
 
 use tidings::StationLimits;
 use tidings::wire::MIN_MAX_FRAME;
-use tidings_common::formats::readers::{DEFAULT_FRAME, nearest_frame};
-use tidings_tokio::ConnectionLimits;
 
-use crate::files::tomlfile::Context;
+use crate::ConnectionLimits;
+use crate::formats::readers::{DEFAULT_FRAME, nearest_frame};
+use crate::formats::tomlfile::Context;
 
 const MIN_FRAME: usize = MIN_MAX_FRAME as usize;
 /// Bytes of a frame that are reserved for the fields around a publication.

@@ -1,7 +1,7 @@
-//! Collects the settings that the command only passes on to the core library, from flags and from
-//! the configuration file.
+//! Collects the settings that are only passed on to the core, from flags and from the
+//! configuration file.
 //!
-//! Each is stored as a call of the core's setter, so the command needs no field of its own for it.
+//! Each is stored as a call of the core's setter, so it needs no field of its own.
 //! Two collections can be compared, to find the keys that differ.
 
 use std::collections::BTreeSet;
@@ -13,11 +13,11 @@ type Change<C> = Box<dyn Fn(C) -> C + Send + Sync>;
 ///
 /// Such a setting needs no field of its own. One call of [`set`](Self::set) ties its key or flag
 /// to its setter.
-pub(crate) struct Changes<C>(Vec<(&'static str, Change<C>)>);
+pub struct Changes<C>(Vec<(&'static str, Change<C>)>);
 
 impl<C: fmt::Debug + 'static> Changes<C> {
     /// Records a call of `setter` for each value. An absent value keeps the earlier setting.
-    pub(crate) fn set<T: Copy + Send + Sync + 'static>(
+    pub fn set<T: Copy + Send + Sync + 'static>(
         &mut self,
         key: &'static str,
         values: impl IntoIterator<Item = T>,

@@ -4,47 +4,30 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use clap::Args;
 use tidings::{AccessRules, Admission, KeyId, RealmId};
 
 use super::permissions::{Mistake, PermissionSettings, Rule, parse_rule, who_text};
 use super::presence::PresenceSettings;
-use super::readers::{report_error, trust};
-use crate::files::tomlfile::{Context, Section};
-use crate::terminal::exit::Failure;
-use crate::values::{parse, realm};
+use crate::formats::FileError;
+use crate::formats::readers::{report_error, trust};
+use crate::formats::tomlfile::{Context, Section};
+use crate::formats::{parse, realm};
 
 const CONFLICT: &str = "a realm has conflicting rules. keep one of them; only node:ID may repeat";
 
-#[derive(Clone, Debug, Default, Args)]
-pub(crate) struct AdmissionSettings {
-    /// The folder for kept realms, and for records such as memberships and revocations
-    #[arg(long, value_name = "DIR", value_parser = parse::path_flag())]
-    pub(crate) data: Option<PathBuf>,
-    /// A realm and its key, as tidings realm create prints them; repeatable; needs --data or a
-    /// backbone
-    #[arg(long, value_name = "REALM=KEYID", value_parser = realm::parse_trust)]
-    pub(crate) trust: Vec<(RealmId, KeyId)>,
-    /// Who may subscribe and publish in a realm, or in all others: open, members, none, node:ID
-    /// or org:NAME; repeatable; required beyond loopback and with --trusted-proxy [default: none
-    /// there, otherwise open]
-    #[arg(long, value_name = "[REALM=]WHO", value_parser = parse_rule)]
-    pub(crate) admit: Vec<Rule>,
-    #[command(flatten)]
-    pub(crate) permissions: PermissionSettings,
-    #[command(flatten)]
-    pub(crate) presence: PresenceSettings,
+#[derive(Clone, Debug, Default)]
+pub struct AdmissionSettings {
+    pub data: Option<PathBuf>,
+    pub trust: Vec<(RealmId, KeyId)>,
+    pub admit: Vec<Rule>,
+    pub permissions: PermissionSettings,
+    pub presence: PresenceSettings,
     /// Whether other hosts can reach the station, so that a realm without a rule admits nobody.
-    #[arg(skip)]
-    pub(crate) is_exposed: bool,
+    pub is_exposed: bool,
 }
 
 impl AdmissionSettings {
-    pub(crate) fn read(
-        section: &mut Section<'_>,
-        folder: &Path,
-        context: &mut Context<'_>,
-    ) -> Self {
+    pub fn read(section: &mut Section<'_>, folder: &Path, context: &mut Context<'_>) -> Self {
         let data = section.text("data", context);
         let data = data.map(|data| parse::path(folder, data.as_ref()));
         report_error(
@@ -68,8 +51,8 @@ impl AdmissionSettings {
     }
 
     /// Applies the flags. They override the file realm by realm, so they open no other realm.
-    pub(crate) fn override_with(&mut self, flags: Self) -> Result<(), Failure> {
-        let conflict = || Failure::usage(format!("cannot use --admit: {CONFLICT}"));
+    pub fn override_with(&mut self, flags: Self) -> Result<(), FileError> {
+        let conflict = || FileError::new(format!("cannot use --admit: {CONFLICT}"));
         self.admit
             .extend(combine(flags.admit).ok_or_else(conflict)?);
         self.trust = realm::override_trust(&self.trust, &flags.trust)?;
@@ -79,13 +62,13 @@ impl AdmissionSettings {
         Ok(())
     }
 
-    pub(crate) fn rules(&self) -> AccessRules {
+    pub fn rules(&self) -> AccessRules {
         let rules = self.permissions.apply(self.realm_rules());
         self.presence.apply(rules, &self.trust)
     }
 
     /// The rules in force, as the keys of a file with their entries.
-    pub(crate) fn entries(&self) -> [(&'static str, Vec<String>); 5] {
+    pub fn entries(&self) -> [(&'static str, Vec<String>); 5] {
         let mut all = self
             .permissions
             .missing_from(&PermissionSettings::default());
@@ -145,7 +128,7 @@ impl AdmissionSettings {
     }
 
     /// Refuses the settings that would open a private realm by accident.
-    pub(crate) fn check_private(&self, realm: &str) -> Result<(), String> {
+    pub fn check_private(&self, realm: &str) -> Result<(), String> {
         if self.admission(realm).is_none() {
             return Err(format!(
                 "no setting says who it admits. restore station.toml, or set admit = [\"{realm}=members\", \"none\"] in its [station]"
@@ -162,7 +145,7 @@ impl AdmissionSettings {
     }
 
     /// The rules that have no effect, each as its key and a description.
-    pub(crate) fn idle_rules(&self) -> impl Iterator<Item = Mistake> {
+    pub fn idle_rules(&self) -> impl Iterator<Item = Mistake> {
         self.idle_permissions()
             .chain(self.presence.idle_rule(&self.trust))
     }
@@ -194,7 +177,7 @@ impl AdmissionSettings {
     }
 
     /// Whether any rule refuses anything.
-    pub(crate) fn is_restrictive(&self) -> bool {
+    pub fn is_restrictive(&self) -> bool {
         self.closes_other_realms()
             || !self.permissions.is_empty()
             || self.admit.iter().any(|(_, who)| *who != Admission::Open)
@@ -206,7 +189,7 @@ impl AdmissionSettings {
     }
 
     /// Whether the realms without a rule admit nobody, although no setting says so.
-    pub(crate) fn closes_other_realms(&self) -> bool {
+    pub fn closes_other_realms(&self) -> bool {
         self.is_exposed && self.admit.iter().all(|(name, _)| name.is_some())
     }
 }

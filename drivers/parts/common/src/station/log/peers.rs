@@ -4,28 +4,31 @@
 use std::collections::BTreeMap;
 
 use serde_json::json;
-use tidings::{NodeId, PeerStatus};
-use tidings_common::PeerAddress;
-use tidings_tokio::StationServer;
+use tidings::{NodeId, PeerStatus, Station};
 use tracing::Level;
 
-use crate::commands::explain;
-use crate::settings::station::StationPart;
-use crate::terminal::stderr::log_event;
+use super::{MESH, Output};
+use crate::PeerAddress;
 
 /// Logs each change in the state of a peer.
+#[derive(Debug)]
 pub(super) struct PeerLog {
     peers: BTreeMap<NodeId, Peer>,
+    /// The host and port of each peer, as far as the log has been told.
+    addresses: BTreeMap<NodeId, String>,
     /// The number of connected peers that was logged last.
     connected: usize,
     /// Whether this station has rules that a peer could undermine.
     is_restrictive: bool,
+    /// Whether the station may have peers that the last update did not find.
+    pub(super) may_have_more: bool,
 }
 
+#[derive(Debug)]
 struct Peer {
     id: NodeId,
     /// The host and port.
-    address: String,
+    address: Option<String>,
     /// The state that was logged last.
     state: State,
     /// Whether the present backlog has been logged.
@@ -34,7 +37,7 @@ struct Peer {
     rules: Option<&'static str>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Connecting,
     Connected,
@@ -42,50 +45,47 @@ enum State {
 }
 
 impl PeerLog {
-    pub(super) fn new(settings: &StationPart) -> Self {
-        let mut log = Self {
+    pub(super) fn new() -> Self {
+        Self {
             peers: BTreeMap::new(),
+            addresses: BTreeMap::new(),
             connected: 0,
-            is_restrictive: false,
-        };
-        log.follow(settings);
-        log
+            is_restrictive: true,
+            may_have_more: true,
+        }
     }
 
-    /// Takes over the peers and the rules of `settings`.
-    pub(super) fn follow(&mut self, settings: &StationPart) {
-        self.is_restrictive = settings.admission.is_restrictive();
-        let mut earlier = std::mem::take(&mut self.peers);
-        let peers = settings.peers.iter().filter_map(|text| {
-            let id = PeerAddress::parse(text).ok()?.id();
-            let mut peer = earlier.remove(&id).unwrap_or_else(|| Peer::new(id));
-            text.trim()
-                .rsplit_once('@')?
-                .1
-                .clone_into(&mut peer.address);
-            Some((id, peer))
+    /// Takes over the peers' addresses, and whether the station's rules refuse anything.
+    pub(super) fn follow(&mut self, addresses: &[String], is_restrictive: bool) {
+        let addresses = addresses.iter().filter_map(|text| {
+            let (_, place) = text.trim().rsplit_once('@')?;
+            Some((PeerAddress::parse(text).ok()?.id(), place.to_owned()))
         });
-        self.peers = peers.collect();
+        self.addresses = addresses.collect();
+        (self.is_restrictive, self.may_have_more) = (is_restrictive, true);
     }
 
-    pub(super) fn update(&mut self, station: &StationServer) {
-        if self.peers.is_empty() && self.connected == 0 {
+    pub(super) fn update(&mut self, station: &Station, out: &Output) {
+        // A status lists every link, which is too much work for a station without peers.
+        if !std::mem::take(&mut self.may_have_more) && self.peers.is_empty() {
             return;
         }
-        let statuses = station.status().peers;
+        let (statuses, mut earlier) = (station.status().peers, std::mem::take(&mut self.peers));
         for status in &statuses {
-            if let Some(peer) = self.peers.get_mut(&status.id) {
-                peer.update(status);
-                peer.check_backlog(status);
-                peer.check_rules(status, self.is_restrictive);
-            }
+            let id = status.id;
+            let mut peer = earlier.remove(&id).unwrap_or_else(|| Peer::new(id));
+            peer.address = self.addresses.get(&id).cloned();
+            peer.update(status, out);
+            peer.check_backlog(status, out);
+            peer.check_rules(status, self.is_restrictive, out);
+            self.peers.insert(id, peer);
         }
         let connected = statuses.iter().filter(|peer| peer.connected).count();
         if std::mem::replace(&mut self.connected, connected) != connected {
             let all = statuses.len();
             let message = format!("connected to {connected} of {all} peers");
             let fields = json!({ "code": "peers", "count": connected });
-            log_event(Level::INFO, message, fields);
+            out.event(Level::INFO, message, fields);
         }
     }
 }
@@ -94,14 +94,14 @@ impl Peer {
     fn new(id: NodeId) -> Self {
         Self {
             id,
-            address: String::new(),
+            address: None,
             state: State::Connecting,
             is_behind: false,
             rules: None,
         }
     }
 
-    fn update(&mut self, status: &PeerStatus) {
+    fn update(&mut self, status: &PeerStatus, out: &Output) {
         let state = match (status.connected, status.last_error) {
             (true, _) => State::Connected,
             (false, Some(reason)) => State::Failed(reason),
@@ -111,29 +111,33 @@ impl Peer {
             return;
         }
         match state {
-            State::Connecting => {
-                self.log(Level::INFO, "peer_reconnecting", None, "is reconnecting")
-            }
-            State::Connected => self.log(Level::INFO, "peer_connected", None, "is connected"),
+            State::Connecting => self.log(
+                out,
+                Level::INFO,
+                "peer_reconnecting",
+                None,
+                "is reconnecting",
+            ),
+            State::Connected => self.log(out, Level::INFO, "peer_connected", None, "is connected"),
             State::Failed(reason) => {
                 let what = format!("is not connected: {reason}. {}", advice(reason));
-                self.log(Level::WARN, "peer_failed", Some(reason), &what);
+                self.log(out, Level::WARN, "peer_failed", Some(reason), &what);
             }
         }
     }
 
     /// Logs the core's warning. Unlike its diagnostic, the status names every peer that is behind.
-    fn check_backlog(&mut self, status: &PeerStatus) {
+    fn check_backlog(&mut self, status: &PeerStatus, out: &Output) {
         if let Some((percent, limit)) = status.behind.filter(|_| !self.is_behind) {
             let what = format!(
                 "is behind: its ring is {percent} % full, and an overflow causes a gap. restore the link, or raise {limit}"
             );
-            self.log(Level::WARN, "near_limit", Some(limit), &what);
+            self.log(out, Level::WARN, "near_limit", Some(limit), &what);
         }
         self.is_behind = status.behind.is_some();
     }
 
-    fn check_rules(&mut self, status: &PeerStatus, is_restrictive: bool) {
+    fn check_rules(&mut self, status: &PeerStatus, is_restrictive: bool, out: &Output) {
         let problem = match status.same_rules {
             _ if !status.connected => return,
             Some(true) => None,
@@ -149,21 +153,24 @@ impl Peer {
                     "may not enforce the same rules: {reason}. {}",
                     advice(reason)
                 );
-                self.log(Level::WARN, "peer_rules", Some(reason), &what);
+                self.log(out, Level::WARN, "peer_rules", Some(reason), &what);
             }
             None if status.same_rules.is_none() => {}
-            None => self.log(Level::INFO, "peer_rules", None, "has the same rules now"),
+            None => self.log(
+                out,
+                Level::INFO,
+                "peer_rules",
+                None,
+                "has the same rules now",
+            ),
         }
     }
 
-    fn log(&self, level: Level, code: &str, reason: Option<&str>, what: &str) {
+    fn log(&self, out: &Output, level: Level, code: &str, reason: Option<&str>, what: &str) {
         let (node, address) = (self.id.to_string(), &self.address);
         let fields = json!({ "code": code, "reason": reason, "node": node, "address": address });
-        log_event(
-            level,
-            format_args!("peer {node:.8} at {address} {what}"),
-            fields,
-        );
+        let place = String::from_iter(address.iter().map(|address| format!(" at {address}")));
+        out.event(level, format_args!("peer {node:.8}{place} {what}"), fields);
     }
 }
 
@@ -171,6 +178,6 @@ fn advice(reason: &str) -> &'static str {
     match reason {
         "not_accepted" => "list this station there with --peer, and check that station's log",
         "wrong_station" => "another key answers there; compare the address with tidings id KEYFILE",
-        _ => explain::mesh_advice(reason).unwrap_or("retrying"),
+        _ => (MESH.iter().find(|[text, ..]| *text == reason)).map_or("retrying", |row| row[2]),
     }
 }

@@ -10,17 +10,17 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use tidings::presence::Absence;
 use tidings::{MemberConnection, MemberConnections};
+use tidings_text::grouped as count;
 use tracing::Level;
 
-use crate::terminal::format::count;
-use crate::terminal::stderr::log_event;
-use crate::values::names::{Names, shown};
+use super::Output;
+use crate::formats::names::shown;
 
 const MAX_LINES: u64 = 60;
 const WINDOW: Duration = Duration::from_secs(10);
 
+#[derive(Debug)]
 pub(super) struct MemberLog {
-    names: Names,
     began: Instant,
     /// The changes in this window.
     changes: u64,
@@ -30,9 +30,8 @@ pub(super) struct MemberLog {
 }
 
 impl MemberLog {
-    pub(super) fn new(names: Names) -> Self {
+    pub(super) fn new() -> Self {
         Self {
-            names,
             began: Instant::now(),
             changes: 0,
             was_busy: false,
@@ -40,23 +39,23 @@ impl MemberLog {
         }
     }
 
-    pub(super) fn update(&mut self, changes: MemberConnections) {
+    pub(super) fn update(&mut self, changes: MemberConnections, out: &Output) {
         for change in changes.listed {
             match self.was_busy || self.changes >= MAX_LINES {
                 true => self.omit(change.end, 1),
-                false => self.log(change),
+                false => self.log(change, out),
             }
         }
         for (end, number) in changes.unlisted {
             self.omit(end, number);
         }
         if self.began.elapsed() >= WINDOW {
-            self.sum_up();
+            self.sum_up(out);
         }
     }
 
     /// Logs what this window has omitted, and begins the next one.
-    pub(super) fn sum_up(&mut self) {
+    pub(super) fn sum_up(&mut self, out: &Output) {
         for (reason, number) in std::mem::take(&mut self.omitted) {
             let (verb, detail) = words(reason);
             let fields =
@@ -65,7 +64,7 @@ impl MemberLog {
                 "{} more {verb}{detail}. tidings who lists the members",
                 count(number)
             );
-            log_event(Level::INFO, message, fields);
+            out.event(Level::INFO, message, fields);
         }
         (self.began, self.was_busy) = (Instant::now(), self.changes > MAX_LINES);
         self.changes = 0;
@@ -76,10 +75,10 @@ impl MemberLog {
         *self.omitted.entry(end.map(Absence::text)).or_default() += number;
     }
 
-    fn log(&mut self, change: MemberConnection) {
+    fn log(&mut self, change: MemberConnection, out: &Output) {
         self.changes += 1;
         let (id, reason) = (change.id, change.end.map(Absence::text));
-        let (name, (verb, detail)) = (change.name.or_else(|| self.names.get(id)), words(reason));
+        let (name, (verb, detail)) = (change.name.or_else(|| out.names.get(id)), words(reason));
         let mut who = match &name {
             Some(name) => format!("{} ({id})", shown(name)),
             None => id.to_string(),
@@ -89,7 +88,7 @@ impl MemberLog {
             "code": format!("member_{verb}"), "node": id.to_string(), "name": name,
             "address": change.address, "reason": reason, "count": 1,
         });
-        log_event(Level::INFO, format_args!("{who} {verb}{detail}"), fields);
+        out.event(Level::INFO, format_args!("{who} {verb}{detail}"), fields);
     }
 }
 

@@ -1,11 +1,11 @@
 //! Reads a value of the configuration file with the parser of its flag, so that both accept the
 //! same forms.
 
-use super::readers::report_error;
-use crate::files::tomlfile::{Context, Section};
+use crate::formats::readers::report_error;
+use crate::formats::tomlfile::{Context, Section};
 
 /// Reads an optional string and converts it with `parse`.
-pub(super) fn parsed<T>(
+pub fn parsed<T>(
     section: &mut Section<'_>,
     key: &'static str,
     context: &mut Context<'_>,

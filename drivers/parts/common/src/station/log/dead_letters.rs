@@ -1,19 +1,16 @@
 //! Tells the operator about input that reached no subscriber.
 //!
 //! The station counts such input by reason, and queues a description of it, called a *dead letter*.
-//! The main loop of `tidings station` calls `update`, which reads that queue and keeps only the
-//! newest letter as an example for the log.
+//! `update` reads that queue, and keeps only the newest letter as an example for the log.
 
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use tidings::{DeadLetter, StationStatus};
-use tidings_tokio::StationServer;
+use tidings::{DeadLetter, Station, StationStatus};
+use tidings_text::grouped as count;
 use tracing::Level;
 
-use crate::terminal::format::count;
-use crate::terminal::stderr::log_event;
-use crate::values::names::Names;
+use super::Output;
 
 /// Publishing without a subscriber is often normal, so it must not fill the log.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -21,24 +18,16 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 const MAX_BATCH: usize = 4096;
 
 /// Logs the first dead letter at once, and then the totals at most once a minute.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct DeadLetterLog {
-    names: Names,
     latest: Option<DeadLetter>,
     logged_at: Option<Instant>,
 }
 
 impl DeadLetterLog {
-    pub(super) fn new(names: Names) -> Self {
-        Self {
-            names,
-            ..Self::default()
-        }
-    }
-
-    pub(super) async fn update(&mut self, station: &StationServer) {
+    pub(super) fn update(&mut self, station: &mut Station, out: &Output) {
         for _ in 0..MAX_BATCH {
-            match station.next_dead_letter(Duration::ZERO).await {
+            match station.poll_dead_letter() {
                 Some(letter) if is_reply(&letter) => {}
                 Some(letter) => self.latest = Some(letter),
                 None => break,
@@ -52,7 +41,7 @@ impl DeadLetterLog {
                 "dead letters so far: {}; most recently {:?} from {}",
                 totals(&station.status()).join(", "),
                 letter.subject,
-                self.names
+                out.names
                     .get(letter.origin)
                     .unwrap_or_else(|| format!("{:.8}", letter.origin.to_string())),
             );
@@ -62,7 +51,7 @@ impl DeadLetterLog {
                 "node": letter.origin.to_string(),
                 "topic": letter.realm.map(|_| &letter.subject),
             });
-            log_event(Level::INFO, message, fields);
+            out.event(Level::INFO, message, fields);
         }
     }
 }
@@ -74,7 +63,7 @@ fn is_reply(letter: &DeadLetter) -> bool {
 }
 
 /// The count of each reason that has occurred, such as `3 no_subscriber`.
-pub(super) fn totals(status: &StationStatus) -> Vec<String> {
+pub fn totals(status: &StationStatus) -> Vec<String> {
     let totals = status.counters.iter().filter_map(|&(name, total)| {
         let reason = name.strip_prefix("dead_letters_")?;
         (total > 0 && reason != "discarded").then(|| format!("{} {reason}", count(total)))
