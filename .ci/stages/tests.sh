@@ -34,7 +34,7 @@ layouts() {
     play_cells layouts
 }
 
-# The same table, with the relay inside a program on each driver.
+# The same table, with the relay inside a program: on tokio, on mio and on `StationEndpoint`.
 hosts() {
     play_cells hosts
 }

@@ -1,6 +1,6 @@
 //! The example `relay`, which is a station on `StationEndpoint`, beside the command.
 
-use std::io::{ErrorKind, Read};
+use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -11,17 +11,30 @@ use crate::common::{example, numbers, wait_until};
 use crate::daily_use::monitoring::between;
 use crate::daily_use::site::{Process, Site};
 
-/// Starts the example in the folder `relay`.
-fn relay(site: &Site, address: &str, realm: &str) -> Process {
-    let line = format!("'{}' relay {address} {realm}", example("relay").display());
+/// Starts the example on the `station.toml` in this folder, with these peers.
+fn relay(site: &Site, folder: &str, peers: &str) -> Process {
+    let line = format!(
+        "'{}' {folder}/station.toml {peers}",
+        example("relay").display()
+    );
     site.shell(&line).awaits("listening on")
 }
 
-/// Returns a station that keeps this realm and admits any node, and its address.
+/// Writes the folder of a station that keeps this realm and admits any node. Returns its id.
+fn open_folder(site: &Site, folder: &str, at: &str, realm: &str) -> String {
+    std::fs::create_dir(site.folder.join(folder)).unwrap();
+    let settings = format!(
+        "[station]\nlisten = 'tls://{at}'\nkey = 'station.key'\ndata = 'data'\n\
+         admit = ['open']\nkeep = ['{realm}=1d']\n"
+    );
+    site.write(&format!("{folder}/station.toml"), settings);
+    site.keygen(&format!("{folder}/station.key"))
+}
+
+/// Starts such a station, and returns it with its address.
 fn open_relay(site: &Site, realm: &str) -> (Process, String) {
-    std::fs::create_dir(site.folder.join("relay")).unwrap();
-    site.keygen("relay/station.key");
-    let station = relay(site, "127.0.0.1:0", &format!("{realm}=open"));
+    open_folder(site, "relay", "127.0.0.1:0", realm);
+    let station = relay(site, "relay", "");
     let address = between(&station.out(), "listening on ", "\n");
     (station, address)
 }
@@ -47,6 +60,106 @@ fn the_example_relays_a_fact_and_drains_when_it_is_told_to_stop() {
 }
 
 #[test]
+fn a_backup_of_the_running_example_has_its_facts() {
+    let site = Site::new();
+    let (_station, address) = open_relay(&site, "demo");
+    site.start(&format!("pub demo/a -m hello --station {address}"))
+        .exits(0);
+    site.start("data backup relay copy").exits(0);
+
+    let copy = relay(&site, "copy", "");
+    let address = between(&copy.out(), "listening on ", "\n");
+    site.start(&format!(
+        "sub demo/a --from open --since start --station {address}"
+    ))
+    .awaits("hello");
+}
+
+#[test]
+fn the_example_obeys_the_permissions_and_the_age_of_its_file_and_names_a_refused_node() {
+    let site = Site::new();
+    open_folder(&site, "relay", "127.0.0.1:0", "demo");
+    let [writer, other] = ["writer.key", "other.key"].map(|file| site.keygen(file));
+    let settings = site.read("relay/station.toml").replace("=1d", "=90d");
+    site.write(
+        "relay/station.toml",
+        format!("{settings}may_publish = ['demo/**=node:{writer}']"),
+    );
+    let station = relay(&site, "relay", "").logged("keeping realm \"demo\" for 90d");
+    let address = between(&station.out(), "listening on ", "\n");
+    let publish = |key| site.start(&format!("pub demo/a -m x --key {key} --station {address}"));
+
+    publish("writer.key").exits(0);
+    publish("other.key").exits(4).logged("not_permitted");
+    station.awaits(&format!("not_permitted; node {other}, topic \"demo/a\""));
+}
+
+#[test]
+fn a_station_on_tokio_opens_the_websocket_listener_of_its_file() {
+    let (site, port) = (Site::new(), reserve_port());
+    let at = port.local_addr().unwrap();
+    open_folder(&site, "relay", "127.0.0.1:0", "demo");
+    let settings = site.read("relay/station.toml");
+    let start = |origin: &str| {
+        let listener = format!("websocket = '{at}'\nwebsocket_origins = ['{origin}']");
+        site.write("relay/station.toml", format!("{settings}{listener}"));
+        site.shell(&format!(
+            "'{}' tokio relay/station.toml",
+            example("hosted_relay").display()
+        ))
+    };
+    start("example.com/page").exits(1).logged("is no origin");
+
+    let _station = start("https://example.com").awaits("listening on");
+    for (origin, status) in [
+        ("https://example.com", b"101"),
+        ("https://example.org", b"403"),
+    ] {
+        let (mut stream, mut answer) = (TcpStream::connect(at).unwrap(), [0; 12]);
+        let request = format!(
+            "GET / HTTP/1.1\r\nHost: {at}\r\nOrigin: {origin}\r\nConnection: Upgrade\r\n\
+             Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: tidings.1\r\n\
+             Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
+        );
+        stream.write_all(request.as_bytes()).unwrap();
+        stream.read_exact(&mut answer).unwrap();
+        assert!(answer.ends_with(status), "{}", answer.escape_ascii());
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_example_dials_its_peer_and_names_it_when_it_fails_and_returns() {
+    let site = Site::new();
+    let (port, closed) = (reserve_port(), reserve_port());
+    let at = port.local_addr().unwrap().to_string();
+    let own = open_folder(&site, "relay", "127.0.0.1:0", "demo");
+    let id = open_folder(&site, "peer", &at, "demo");
+    let name = format!("peer {id:.8} at {at}");
+    let station = relay(&site, "relay", &format!("tls://{id}@{at}"));
+    let station = station.awaits(&format!("{name} is not connected: connection_refused"));
+    let address = between(&station.out(), "listening on ", "\n");
+
+    // The peer has a wrong address for the example, so only the example's dial can link them.
+    let nowhere = closed.local_addr().unwrap();
+    let line = format!("station --config peer/station.toml --peer tls://{own}@{nowhere}");
+    let count = |what: &str| station.err().matches(&format!("{name} is {what}")).count();
+    for round in 1..=2 {
+        let peer = site.start(&line).awaits("listening on");
+        wait_until(|| count("connected") >= round);
+        let reader = site.start(&format!("sub demo/a --from open --station tls://{id}@{at}"));
+        let reader = reader.awaits("carried by");
+        site.start(&format!("pub demo/a -m hello --station {address}"))
+            .exits(0);
+        reader.awaits("hello");
+
+        let failures = count("not connected");
+        drop(peer);
+        wait_until(|| count("not connected") > failures);
+    }
+}
+
+#[test]
 #[ignore = "slow"]
 fn the_example_passes_every_conformance_case_of_a_station_over_tls() {
     let site = Site::new();
@@ -68,8 +181,7 @@ fn as_an_untrusted_relay_it_carries_sealed_facts_and_keeps_them_and_a_revocation
     let at = port.local_addr().unwrap().to_string();
     site.start(&format!("invite team relay --station {at} --untrusted"))
         .exits(0);
-    let trust = between(&site.read("relay/station.toml"), "trust = [\"", "\"");
-    let first = relay(&site, &at, &trust);
+    let first = relay(&site, "relay", "");
     for name in ["alice", "bob", "eve"] {
         site.start(&format!("invite team {name}")).exits(0);
         let stations = between(
@@ -93,7 +205,7 @@ fn as_an_untrusted_relay_it_carries_sealed_facts_and_keeps_them_and_a_revocation
     // This sends SIGKILL. While `up` is stopped, only the relay's disk knows of the revocation.
     drop(first);
     up.running.signal("-STOP");
-    let second = relay(&site, &at, &trust);
+    let second = relay(&site, "relay", "");
     let address = between(&second.out(), "listening on ", "\n");
     let without_keys = |name: &str| {
         site.start(&format!(

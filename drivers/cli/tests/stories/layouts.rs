@@ -79,6 +79,7 @@ pub(super) struct Relay(pub(super) &'static str);
 pub(super) const RELAY: Relay = Relay("tidings station --reload --config");
 pub(super) const ON_TOKIO: Relay = Relay("hosted_relay tokio");
 pub(super) const ON_MIO: Relay = Relay("hosted_relay mio");
+pub(super) const ON_ENDPOINT: Relay = Relay("relay");
 
 impl Layout for Relay {
     fn hosts(&self) -> &'static [&'static str] {

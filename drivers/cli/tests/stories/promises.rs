@@ -16,6 +16,7 @@ macro_rules! promises {
                 backbone: "the stage `layouts` plays it" => &layouts::Backbone,
                 relay_on_tokio as relay: "the stage `hosts` plays it" => &layouts::ON_TOKIO,
                 relay_on_mio as relay: "the stage `hosts` plays it" => &layouts::ON_MIO,
+                relay_on_endpoint as relay: "the stage `hosts` plays it" => &layouts::ON_ENDPOINT,
             }
             $($rows)*
         }

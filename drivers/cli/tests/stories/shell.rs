@@ -60,6 +60,7 @@ impl Shell {
             ),
             ("settings", view.or_else(|| Some(example("settings")))),
             ("hosted_relay", Some(example("hosted_relay"))),
+            ("relay", Some(example("relay"))),
             ("tidings-release", named("TIDINGS_STORY_RELEASE")),
         ] {
             path.iter()

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{Shutdown, SocketAddr};
+use std::net::{Shutdown, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
-use std::sync::mpsc::{self, Receiver};
+use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
 
 use mio::net::{TcpListener, TcpStream};
@@ -20,12 +20,33 @@ const WAKER: Token = Token(usize::MAX);
 const ACCEPTS_PER_TURN: usize = 16;
 /// The pause after a failed accept, such as for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) enum Event {
     Accepted(TcpStream, SocketAddr),
+    Dialled(ConnectionId, io::Result<TcpStream>),
     Readable(ConnectionId),
     Writable(ConnectionId),
+    Reload,
     Stop,
+}
+
+/// Lets another thread end a `wait`.
+#[derive(Clone)]
+pub(crate) struct Remote {
+    sender: Sender<Event>,
+    waker: Arc<Waker>,
+}
+
+impl Remote {
+    pub(crate) fn send(&self, event: Event) {
+        self.sender.send(event).ok();
+        self.wake();
+    }
+
+    pub(crate) fn wake(&self) {
+        self.waker.wake().ok();
+    }
 }
 
 pub(crate) struct Sockets {
@@ -36,9 +57,11 @@ pub(crate) struct Sockets {
     accept_in: Option<Duration>,
     streams: BTreeMap<ConnectionId, (TcpStream, Interest)>,
     readable: BTreeSet<ConnectionId>,
-    waker: Arc<Waker>,
-    /// Gets a message when somebody presses Enter.
-    stop: Receiver<()>,
+    /// The dials whose result is still wanted.
+    dials: BTreeSet<ConnectionId>,
+    remote: Remote,
+    /// The events from other threads.
+    inbox: Receiver<Event>,
 }
 
 impl Sockets {
@@ -46,12 +69,7 @@ impl Sockets {
         let poll = Poll::new()?;
         (poll.registry()).register(&mut listener, LISTENER, mio::Interest::READABLE)?;
         let waker = Arc::new(Waker::new(poll.registry(), WAKER)?);
-        let ((stopper, stop), wakes) = (mpsc::channel(), Arc::clone(&waker));
-        std::thread::spawn(move || {
-            io::stdin().lines().next()?.ok()?;
-            stopper.send(()).ok()?;
-            wakes.wake().ok()
-        });
+        let (sender, inbox) = mpsc::channel();
         Ok(Self {
             poll,
             events: Events::with_capacity(256),
@@ -59,14 +77,21 @@ impl Sockets {
             accept_in: None,
             streams: BTreeMap::new(),
             readable: BTreeSet::new(),
-            waker,
-            stop,
+            dials: BTreeSet::new(),
+            remote: Remote { sender, waker },
+            inbox,
         })
     }
 
-    /// Lets another thread end a `wait`.
-    pub(crate) fn waker(&self) -> Arc<Waker> {
-        Arc::clone(&self.waker)
+    pub(crate) fn remote(&self) -> Remote {
+        self.remote.clone()
+    }
+
+    /// Looks the host up and connects on a thread, because both block.
+    pub(crate) fn dial(&mut self, id: ConnectionId, host: String, port: u16) {
+        self.dials.insert(id);
+        let remote = self.remote();
+        std::thread::spawn(move || remote.send(Event::Dialled(id, connect(&host, port))));
     }
 
     pub(crate) fn wait(&mut self, timeout: Duration) -> io::Result<Vec<Event>> {
@@ -83,7 +108,10 @@ impl Sockets {
             let id = ConnectionId(event.token().0 as u64);
             match (event.token(), self.streams.get(&id)) {
                 (LISTENER, _) => self.accept_in = Some(Duration::ZERO),
-                (WAKER, _) => found.extend(self.stop.try_recv().map(|()| Event::Stop)),
+                (WAKER, _) => found.extend(self.inbox.try_iter().filter(|event| match event {
+                    Event::Dialled(id, _) => self.dials.remove(id),
+                    _ => true,
+                })),
                 (_, Some((_, interest))) => {
                     self.readable.extend(interest.read.then_some(id));
                     found.extend(interest.write.then_some(Event::Writable(id)));
@@ -160,6 +188,7 @@ impl Sockets {
     }
 
     pub(crate) fn close(&mut self, id: ConnectionId) {
+        self.dials.remove(&id);
         self.readable.remove(&id);
         self.streams.remove(&id);
     }
@@ -167,4 +196,15 @@ impl Sockets {
     fn stream(&self, id: ConnectionId) -> io::Result<&TcpStream> {
         Ok(&self.streams.get(&id).ok_or(ErrorKind::NotConnected)?.0)
     }
+}
+
+/// Tries each address of the host.
+fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
+    let mut result = Err(ErrorKind::HostUnreachable.into());
+    for address in (host, port).to_socket_addrs()? {
+        result = result.or_else(|_| std::net::TcpStream::connect_timeout(&address, DIAL_TIMEOUT));
+    }
+    let stream = result?;
+    stream.set_nonblocking(true)?;
+    Ok(TcpStream::from_std(stream))
 }
