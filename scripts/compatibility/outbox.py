@@ -27,6 +27,7 @@ def checks() -> Iterator[Check]:
         yield f"the outbox of a killed {name} publisher", partial(check_backlog, one, other)
         yield f"{name} tallies, exports and saved keys", partial(check_audit, one, other)
         yield f"the terms in {name} saved keys", partial(check_saved_terms, one, other)
+    yield "the plaintext in a released outbox", check_plaintext
 
 
 def check_backlog(writer: Path, reader: Path) -> None:
@@ -49,6 +50,22 @@ def check_backlog(writer: Path, reader: Path) -> None:
         sub = scene.start(writer, f"sub demo/acme/** {DESK} {EXPORT}")
         sub.expect(stdout=f"sent\nstored\n{ALL}last\n")
         expect_format(scene, "pump/outbox", 2)
+
+
+def check_plaintext() -> None:
+    """A member whose file lacks `unsealed` sends the plaintext that it has stored, but no more."""
+    with Scene() as scene:
+        up = start_up(scene, RELEASED, f"{UP} --sealed demo/acme/**")
+        invite(scene, RELEASED)
+        up.stop()
+        scene.run(RELEASED, f"pub demo/open {PUMP} -m stored --wait 0s")
+
+        start_up(scene, CURRENT, "up team")
+        refused = scene.start(CURRENT, f"pub demo/open {PUMP} -m refused")
+        refused.output(code=4)
+        refused.wait_for("node.unsealed")
+        scene.run(CURRENT, f"outbox send {PUMP}")
+        scene.start(CURRENT, f"sub demo/open {DESK} {EXPORT}").expect(stdout="stored\n")
 
 
 def check_audit(writer: Path, reader: Path) -> None:

@@ -116,11 +116,13 @@ impl Keys {
 }
 
 /// The settings from which every plan starts, and on which the meaning of a seed depends. The
-/// client sends each publication once, waits 250 ms for order, and backs off for up to 30 s.
+/// client sends each publication once, waits 250 ms for order, and backs off for up to 30 s. It
+/// may publish in the clear beside its group.
 pub(super) fn base_config(signer: impl Signer + 'static) -> ClientConfig {
     let mut config = ClientConfig::new(signer);
     set_max_retry_wait(&mut config, Duration::MAX);
     config
         .resend_for(Duration::ZERO)
         .order_timeout(Duration::from_millis(250))
+        .unsealed("**")
 }

@@ -2,11 +2,11 @@
 
 use tidings::code::SealPolicy;
 use tidings::crypto::{PeriodKey, Seal, Subkey};
-use tidings::embedded::Refusal;
+use tidings::embedded::{Refusal, Sources};
 use tidings::keyring::{KeyPeriod, KeySelector, NoKey};
 use tidings_sim::fake_signer;
 
-use crate::device::{Device, NOTHING, REALM, START, TOPIC, draft, id_of};
+use crate::device::{Device, NOTHING, REALM, START, TOPIC, config, draft, id_of};
 
 const KEY_ID: [u8; 8] = *b"period 1";
 const SECRET: [u8; 32] = [3; 32];
@@ -28,7 +28,8 @@ fn sealed(seq: u64, key_id: [u8; 8], secret: [u8; 32]) -> Vec<u8> {
 }
 
 fn joined() -> Device {
-    let mut device = Device::subscribed(0);
+    let mut device = Device::new(0, config().unsealed(&["plant/hallway", "plant/hall/**"]));
+    device.subscribe("plant/**", Sources::Open);
     device
         .node
         .join_group(device.uptime(), REALM, "plant/hall")
@@ -99,4 +100,17 @@ fn topics_under_the_prefix_are_never_published_unsealed() {
     assert_eq!(device.run(100), ["1 sealed"]);
     device.publish("plant/hallway", &[0x01]).unwrap();
     assert_eq!(device.run(100), ["1"]);
+}
+
+#[test]
+fn a_member_refuses_plaintext_in_its_realm_unless_its_settings_allow_it() {
+    let mut device = joined();
+    for topic in ["plant/hlal/door", "palnt/hall/door"] {
+        assert_eq!(device.publish(topic, &[0x01]), Err(Refusal::NotSealed));
+    }
+    let (now, other) = (device.uptime(), tidings::RealmId::of_name("other"));
+    device
+        .node
+        .publish(now, other, "other/door", &[0x01])
+        .unwrap();
 }

@@ -184,6 +184,11 @@ enum TidingsStatus tidings_station_address(struct TidingsClient *client,
                                            uint64_t station,
                                            struct TidingsAddress *address);
 
+// Lets a client from `tidings_client_open` publish in the clear on the topics that `filter`
+// matches. A member refuses the topics of its realm that lie outside its group, unless this call
+// or its invitation allows them. Each call adds a filter.
+enum TidingsStatus tidings_allow_unsealed(struct TidingsClient *client, const char *filter);
+
 // Frees a client and wipes its key. The pointer is invalid afterwards. NULL is ignored.
 void tidings_client_free(struct TidingsClient *client);
 

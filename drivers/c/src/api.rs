@@ -93,6 +93,22 @@ pub extern "C" fn tidings_station_address(
     })
 }
 
+/// Lets a client from `tidings_client_open` publish in the clear on the topics that `filter`
+/// matches. A member refuses the topics of its realm that lie outside its group, unless this call
+/// or its invitation allows them. Each call adds a filter.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_allow_unsealed(
+    client: Option<&mut TidingsClient>,
+    filter: *const c_char,
+) -> TidingsStatus {
+    call(client, |state| {
+        // SAFETY: the header requires valid pointers.
+        let filter = unsafe { text(filter)? };
+        let allowed = state.endpoint.client_mut().allow_unsealed(filter);
+        allowed.map_err(Failure::refused)
+    })
+}
+
 /// Frees a client and wipes its key. The pointer is invalid afterwards. NULL is ignored.
 #[unsafe(no_mangle)]
 pub extern "C" fn tidings_client_free(client: Option<Box<TidingsClient>>) {

@@ -93,8 +93,14 @@ impl Target {
 }
 
 impl Target {
-    pub(crate) fn settings(&self, key: SecretKey) -> Result<NodeSettings, NodeError> {
+    /// `unsealed` replaces the list of the invitation.
+    pub(crate) fn settings(
+        &self,
+        key: SecretKey,
+        unsealed: Option<Vec<String>>,
+    ) -> Result<NodeSettings, NodeError> {
         let mut config = self.config.clone();
+        config.unsealed = unsealed.unwrap_or(config.unsealed);
         config.stations = Vec::from_iter(self.stations.iter().map(|one| one.link.clone()));
         settings_without_files(&config, key).map_err(NodeError::Address)
     }

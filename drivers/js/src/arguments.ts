@@ -22,6 +22,12 @@ export function text(name: string, value: unknown): string {
   throw invalid(`${name} has a lone surrogate; remove it`);
 }
 
+export function texts(name: string, value: unknown): string[] | undefined {
+  if (value === undefined) return value;
+  if (!Array.isArray(value)) throw invalid(`${name} must be an array of strings`);
+  return Array.from(value, (item) => text(`each item of ${name}`, item));
+}
+
 /** The name of an entry in the store. The module must be loaded. */
 export function entryName(name: string, value: unknown): string {
   if (value === "") throw invalid(`${name} is empty; choose a name, or leave the option out`);

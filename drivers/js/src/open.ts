@@ -1,5 +1,5 @@
 import { onAbort } from "./abort.js";
-import { checkOptions, checkStore, entryName, millis } from "./arguments.js";
+import { checkOptions, checkStore, entryName, millis, texts } from "./arguments.js";
 import { Engine } from "./engine.js";
 import { invalid } from "./errors.js";
 import { nodeProcess } from "./host.js";
@@ -29,6 +29,11 @@ export interface OpenOptions extends Abortable {
   resendFor?: number | undefined;
   /** The keepalive interval in milliseconds, from a second to an hour. Default: 30 s. */
   probeEvery?: number | undefined;
+  /**
+   * A member refuses to publish outside its group, because that would leave in the clear. These are
+   * the filters under which it may, in place of the invitation's own list.
+   */
+  unsealed?: readonly string[] | undefined;
   /** Is called with the links whenever one changes, also while `open` waits. */
   onLinks?: ((links: Link[]) => void) | undefined;
   /** Default: the global one. Under Node, passing it selects an invitation's WebSocket address. */
@@ -45,6 +50,7 @@ const OPTIONS = [
   "store",
   "resendFor",
   "probeEvery",
+  "unsealed",
   "onLinks",
   "WebSocket",
   "wasm",
@@ -93,6 +99,7 @@ async function start(
 ): Promise<Engine> {
   const resendFor = millis("resendFor", options.resendFor);
   const probeEvery = millis("probeEvery", options.probeEvery);
+  const unsealed = texts("unsealed", options.unsealed);
   const overWebSocket = options.WebSocket !== undefined || !nodeProcess();
   const parse = (answer: unknown) => new native.Target(targetText(answer), overWebSocket);
   const invite = typeof target === "function" ? target : undefined;
@@ -110,7 +117,7 @@ async function start(
     // The node takes the key over, also if it fails.
     const own = key ?? parsed.key();
     key = undefined;
-    const node = new native.Node(parsed, own, resendFor, probeEvery, !!stored, !!invite);
+    const node = new native.Node(parsed, own, resendFor, probeEvery, unsealed, !!stored, !!invite);
     const [id, engine] = [node.id(), new Engine(node, parsed, options.WebSocket)];
     if (invite) renew(engine, () => invite(id), parse);
     return engine;

@@ -51,6 +51,17 @@ describe("sending", { concurrency: 4 }, () => {
     assert.deepEqual(payloads(await history(node, "demo/**")), [{ bytes: new Uint8Array(1) }]);
   });
 
+  it("a member sends plaintext only where the option unsealed allows it", async (t) => {
+    const team = await realm(t, { flags: ["--sealed", "demo/acme/**"] });
+    const invitation = await team.invite();
+    const node = await opened(t, invitation, { unsealed: ["demo/open"] });
+    await assert.rejects(node.send("demo/acne/a", 1), { code: "refused", reason: "not_sealed" });
+    await node.send("demo/open", 2);
+    assert.deepEqual(payloads(await history(node, "demo/**")), [2]);
+    await assert.rejects(opened(t, invitation, { unsealed: "demo/open" }), /array of strings/);
+    await assert.rejects(opened(t, invitation, { unsealed: ["demo/**/a"] }), /unsealed/);
+  });
+
   it("a refusal reaches send, the next flush once, and close", async (t) => {
     const { address } = await station(t, { flags: ["--may-publish", "demo/open=open"] });
     const node = await opened(t, address);

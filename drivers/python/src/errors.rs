@@ -76,6 +76,9 @@ pub(crate) fn node_error(error: NodeError, stations: &[String]) -> PyErr {
         ) => NotDrained::new_err((text, waiting, set_aside)),
         (_, NodeError::NoPresence(obstacle)) => Refused::new_err((text, obstacle.text())),
         (_, NodeError::StationRefused(reason)) => Refused::new_err((text, reason.text())),
+        (_, NodeError::Refused(tidings::Refusal::NotSealed)) => {
+            Refused::new_err((text, "not_sealed"))
+        }
         (_, NodeError::OutboxFull(_)) => OutboxFull::new_err(text),
         (_, NodeError::PossibleLoss(notice)) => {
             PossibleLoss::new_err((text, Notice::new(&notice, stations)))

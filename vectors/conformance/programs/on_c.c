@@ -53,7 +53,7 @@ static const uint8_t *read_key(const char *path) {
 }
 
 int main(int argc, char **argv) {
-    if (argc < 4) fail("usage: on_c ROLE INVITATION SUBJECT [KEY | ID]");
+    if (argc < 4) fail("usage: on_c ROLE INVITATION SUBJECT [FILTER | KEY | ID]");
     const char *role = argv[1], *file = argv[2], *filter = argv[3], *extra = argv[4];
     char path[4096];
     snprintf(path, sizeof path, "%s.position", file);
@@ -73,8 +73,9 @@ int main(int argc, char **argv) {
     size_t len;
     program.now = read_clocks();
     program.realm = "demo";
-    check(tidings_client_open(read_file(file, &len), extra ? read_key(extra) : NULL, 0, program.now,
-                              &program.client));
+    const uint8_t *key = extra && !program.topic ? read_key(extra) : NULL;
+    check(tidings_client_open(read_file(file, &len), key, 0, program.now, &program.client));
+    if (extra && program.topic) check(tidings_allow_unsealed(program.client, extra));
     len = 0;
     const char *position = program.position ? read_file(path, &len) : NULL;
     check(tidings_read(program.client, program.now, program.realm, filter, "invited",

@@ -4,7 +4,7 @@
 role=$1 file=$2 subject=$3 extra=${4:-}
 set -- sub "$subject" --config "$file" --from invited --since start
 case $role in
-    send | submit) exec tidings pub "$subject" --config "$file" ;;
+    send | submit) exec tidings pub "$subject" --config "$file" ${extra:+--unsealed "$extra"} ;;
     follow) exec tidings "$@" ${extra:+--key "$extra"} ;;
     resume) exec tidings "$@" --until-now --resume "$file.position" ;;
     sign) exec tidings invite "$file" --id "$extra" --read "$subject" ;;

@@ -90,7 +90,10 @@ const roles = {
 if (role === "sign") {
   console.log(await invite(invitation, extra, { read: [subject] }));
 } else {
-  const node = await open(invitation, { key: role === "follow" ? extra : undefined });
+  const node = await open(invitation, {
+    key: role === "follow" ? extra : undefined,
+    unsealed: role === "send" && extra ? [extra] : undefined,
+  });
   await roles[role](node);
   await node.close();
 }

@@ -16,7 +16,7 @@ fn main() -> ExitCode {
     let arguments = Vec::from_iter(std::env::args().skip(1));
     let outcome = match &arguments[..] {
         [role, file, subject, rest @ ..] => play(role, file, subject, rest.first()),
-        _ => Err("usage: on_mio ROLE INVITATION SUBJECT [KEY | ID]".into()),
+        _ => Err("usage: on_mio ROLE INVITATION SUBJECT [FILTER | KEY | ID]".into()),
     };
     let outcome = outcome.inspect_err(|error| eprintln!("{error}"));
     ExitCode::from(u8::from(outcome.is_err()))
@@ -31,6 +31,7 @@ fn play(role: &str, file: &str, subject: &str, extra: Option<&String>) -> Outcom
             println!("{pass}");
             return Ok(());
         }
+        ("send", Some(filter)) => config.unsealed = vec![filter.clone()],
         ("follow", Some(key)) => config.key = Some(key.into()),
         _ => {}
     }

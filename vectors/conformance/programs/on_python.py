@@ -67,7 +67,9 @@ lines = (line.rstrip("\n") for line in sys.stdin)
 if role == "sign":
     print(tidings.invite(target, extra, read=[subject]))
     sys.exit()
-with tidings.open(target, key=extra if role == "follow" and extra else None) as node:
+key = extra if role == "follow" and extra else None
+unsealed = [extra] if role == "send" and extra else None
+with tidings.open(target, key=key, unsealed=unsealed) as node:
     match role:
         case "subscriber" | "history":
             for item in node.read(

@@ -16,10 +16,11 @@ use crate::RealmId;
 use crate::api::action::Outcome;
 use crate::api::request::Publish;
 use crate::base::rng::Entropy;
+use crate::topic::ANNOUNCEMENTS;
 use crate::wire::cbor::Writer;
 
-const STARTED: &str = "pubsub.publish_started_v1";
-const COMPLETED: &str = "pubsub.publish_completed_v1";
+const STARTED: &str = ANNOUNCEMENTS[0];
+const COMPLETED: &str = ANNOUNCEMENTS[1];
 
 /// A set of publications that are cancelled and announced together.
 #[derive(Debug, Default)]

@@ -48,6 +48,7 @@ pub struct Config<'a, K: ?Sized = dyn Signer + 'a> {
     accepts_batches: bool,
     reads_history: bool,
     pub(super) stored_epoch: Option<u64>,
+    pub(super) unsealed: &'a [&'a str],
 }
 
 impl<'a> Config<'a> {
@@ -81,6 +82,7 @@ impl<'a, K: AsSigner + ?Sized> Config<'a, K> {
             accepts_batches: false,
             reads_history: false,
             stored_epoch: None,
+            unsealed: &[],
         }
     }
 
@@ -133,6 +135,13 @@ impl<'a, K: AsSigner + ?Sized> Config<'a, K> {
     /// [`Node::epochs_kept`](super::Node::epochs_kept) confirms that the device has stored it.
     pub fn stored_epoch(mut self, epoch: u64) -> Self {
         self.stored_epoch = Some(epoch);
+        self
+    }
+
+    /// Lets a node that has joined a group publish in the clear on the other topics of that realm
+    /// which these filters match. By default, it refuses them all. An invalid filter matches nothing.
+    pub fn unsealed(mut self, filters: &'a [&'a str]) -> Self {
+        self.unsealed = filters;
         self
     }
 

@@ -44,6 +44,10 @@ impl<'a> Group<'a> {
         }
     }
 
+    pub(super) fn is_in(&self, realm: RealmId) -> bool {
+        self.scope.is_some_and(|(joined, _)| joined == realm)
+    }
+
     pub(super) fn covers(&self, realm: RealmId, topic: &str) -> bool {
         self.scope
             .is_some_and(|(joined, prefix)| joined == realm && is_under(topic, prefix))

@@ -245,6 +245,13 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
     ) -> Result<Ticket, Refusal> {
         check_name(topic, topic::check_topic)?;
         walk(payload, Simples::Anywhere, PAYLOAD).map_err(Refusal::BadPayload)?;
+        let is_covered = self.group.covers(realm, topic);
+        if !is_covered
+            && self.group.is_in(realm)
+            && !topic::matches_any(self.config.unsealed, topic)
+        {
+            return Err(Refusal::NotSealed);
+        }
         let now = self.advance_clock(now);
         let max_frame = match self.connection.peer() {
             Some(station) => self.scratch.len().min(station.max_frame as usize),
@@ -270,7 +277,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
             body: Body::Payload(payload),
         };
         let mut seal = None;
-        if self.group.covers(realm, topic) {
+        if is_covered {
             let key = self.group.keyring.sealing(now, &draft.publisher);
             let (key_id, subkey) = key.map_err(Refusal::NoKey)?;
             seal = Some(Seal {

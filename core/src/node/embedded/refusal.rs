@@ -36,6 +36,9 @@ pub enum Refusal {
     NoSources,
     /// The link is not established. A node that resends needs no link once it knows the time.
     NoStation,
+    /// The joined group is in this realm, but does not cover the topic. Correct the topic, or allow
+    /// plaintext there with [`Config::unsealed`](super::Config::unsealed).
+    NotSealed,
     /// The signer failed.
     Signer,
     /// Topics that begin with `_` are reserved.
@@ -72,6 +75,7 @@ impl fmt::Display for Refusal {
             Self::NoKey(_) => "the group has no current key: supply it with handle_keys",
             Self::NoSources => "no sources: name publishers, or choose open",
             Self::NoStation => "no station: wait until the link is up",
+            Self::NotSealed => "the topic is outside the group: correct it, or set unsealed",
             Self::Signer => "the signer failed: check it and retry",
             Self::SystemTopic => "topics that begin with _ are reserved: choose another",
             Self::TooLarge { excess } => {

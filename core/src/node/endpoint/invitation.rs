@@ -9,6 +9,7 @@
 //! | `tidings_invitation` | The version of the format, 1 |
 //! | `stations`, `trust`, `group` | As in `node.toml` |
 //! | `websocket` | A list with the address of the WebSocket listener, if there is one |
+//! | `unsealed` | As in `node.toml`. It is absent if the station seals the whole realm. |
 //! | `grant` | The text of `node.grant`. With a pass, it is the grant of the inviter. |
 //! | `key` | The text of `node.key`, which is secret. It is absent with `--id`. |
 //! | `inviter` | With `--inviter`, the filters that the member may pass on |
@@ -61,6 +62,8 @@ pub struct Invitation {
     pub trust: Vec<(RealmId, KeyId)>,
     /// The prefix of the sealed group. Its first segment is the realm.
     pub group: String,
+    /// The filters of the topics on which the node may publish in the clear.
+    pub unsealed: Vec<String>,
     /// The encoded grants. They are not verified.
     pub grants: Vec<Vec<u8>>,
     /// The filters that the node may pass on, if it is an inviter.
@@ -118,6 +121,7 @@ impl Invitation {
             websocket: field(&json, "websocket", texts_if_any)?,
             trust: field(&json, "trust", |all| list(all, trust))?,
             group: field(&json, "group", |group| group.as_str().map(str::to_owned))?,
+            unsealed: field(&json, "unsealed", texts_if_any)?,
             grants: field(&json, "grant", grants)?,
             inviter: field(&json, "inviter", texts_if_any)?,
             pass: field(&json, "pass", |text| match text.is_null() {
@@ -285,6 +289,7 @@ mod tests {
             "stations",
             "websocket",
             "trust",
+            "unsealed",
             "grant",
             "key",
             "inviter",

@@ -21,7 +21,7 @@ use super::rules::{AccessRules, Admission, Permission};
 use super::table::Table;
 use crate::base::time::{Instant, Now};
 use crate::code::{PublishRefusal, SubscribeRefusal};
-use crate::collections::btree::BTreeMap;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::record::{self, Record, RecordSlot, Subject};
 use crate::topic::filter_trie::FilterTrie;
 use crate::wire::{Body, Publication};
@@ -48,6 +48,7 @@ struct Index {
     publishers: BTreeMap<RealmId, Permissions>,
     subscribers: BTreeMap<RealmId, Permissions>,
     sealed: BTreeMap<RealmId, FilterTrie<()>>,
+    wholly_sealed: BTreeSet<RealmId>,
 }
 
 impl Index {
@@ -60,11 +61,21 @@ impl Index {
                 sealed.entry(*realm).or_default().entry(filter);
             }
         }
+        let realms = rules.sealed.keys().copied();
         Self {
             publishers: rules.publishers.iter().map(index).collect(),
             subscribers: rules.subscribers.iter().map(index).collect(),
             sealed,
+            wholly_sealed: realms.filter(|realm| rules.seals_whole(*realm)).collect(),
         }
+    }
+
+    /// No valid filter of a rule matches the topics of calls, so those need no exemption.
+    fn requires_seal(&self, realm: &RealmId, name: &str) -> bool {
+        let can_be_sealed = || !topic::is_system(name) && !topic::ANNOUNCEMENTS.contains(&name);
+        self.sealed.get(realm).is_some_and(|filters| {
+            filters.matches(name) || self.wholly_sealed.contains(realm) && can_be_sealed()
+        })
     }
 }
 
@@ -141,12 +152,8 @@ impl Access {
         if !call::is_call_topic(name) && !index.publishers.get(&realm).is_none_or(permits) {
             return Err(PublishRefusal::NotPermitted);
         }
-        let sealed = index.sealed.get(&realm);
-        // Calls need no exemption here, because no valid filter of a rule matches their topics.
         match publication.body {
-            Body::Payload(_) if sealed.is_some_and(|filters| filters.matches(name)) => {
-                Err(PublishRefusal::NotSealed)
-            }
+            Body::Payload(_) if index.requires_seal(&realm, name) => Err(PublishRefusal::NotSealed),
             _ => Ok(()),
         }
     }

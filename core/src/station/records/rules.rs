@@ -151,10 +151,25 @@ impl AccessRules {
     }
 
     /// Refuses unsealed publications on the topics that `filter` matches.
+    ///
+    /// The realm's name followed by `/**` covers the whole realm, including the topics that do not
+    /// begin with that name. Only a series' announcements pass, because they cannot be sealed.
     #[must_use]
     pub fn sealed(mut self, realm: RealmId, filter: &str) -> Self {
         self.sealed.entry(realm).or_default().push(filter.into());
         self
+    }
+
+    /// Whether a [`sealed`](Self::sealed) filter covers the whole realm.
+    #[doc(hidden)]
+    pub fn seals_whole(&self, realm: RealmId) -> bool {
+        let is_whole = |filter: &String| match filter.strip_suffix("/**") {
+            Some(name) => RealmId::of_name(name) == realm,
+            None => filter == "**",
+        };
+        self.sealed
+            .get(&realm)
+            .is_some_and(|all| all.iter().any(is_whole))
     }
 
     /// Lets the members among `who` ask for a realm's [presence](crate::presence). Without such a

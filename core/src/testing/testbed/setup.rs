@@ -52,7 +52,9 @@ impl Setup {
     /// In a group such as `demo/acme`, the first segment names the realm, and the second the
     /// organisation. The station admits only the realm's members, and keeps their facts for seven
     /// days. Every topic under the group is sealed. The realm's other topics are not, as with
-    /// `--sealed 'GROUP/**'`, unless you add that to the [rules](Self::rules).
+    /// `--sealed 'GROUP/**'`, so members have `REALM/**` in their setting
+    /// [`unsealed`](crate::ClientConfig::unsealed). If the [rules](Self::rules) seal `REALM/**`, as
+    /// those of a new folder do, members refuse to publish outside the group.
     ///
     /// # Panics
     /// The group is no topic of at least two segments.

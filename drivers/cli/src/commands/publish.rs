@@ -48,6 +48,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     check(&args)?;
     let realm = realm::select(args.node.realm.as_deref(), &args.topic)?;
     let mut sealing = sealing::choose(&args.seal, &args.node, realm, &args.topic)?;
+    sealing.check_sealed(&args.unsealed, &args.topic)?;
     let outbox = args.outbox.as_ref().or(args.node.file.outbox.as_ref());
     let outbox = outbox.filter(|_| !args.one);
     sealing.config.outbox = outbox.cloned();

@@ -436,7 +436,9 @@ fn a_node_whose_file_names_a_group_seals_or_refuses() {
         .logged("its keys are missing");
     org.start(0, "pub demo/acme/a -m secret --config alice.toml")
         .exits(0);
-    org.start(0, "pub demo/other -m public --config alice.toml")
+    let plain = "pub demo/other -m public --config alice.toml";
+    org.start(0, plain).exits(4).logged("--unsealed FILTER");
+    org.start(0, &format!("{plain} --unsealed demo/other"))
         .exits(0);
     assert_eq!(member.awaits("secret").out(), "secret\n");
     assert_eq!(

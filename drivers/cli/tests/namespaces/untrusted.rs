@@ -142,7 +142,7 @@ pub(crate) fn a_restored_station_gets_a_revoked_member_no_key(_: &Net) {
     relay.stops("-TERM", 0);
 
     let _older = hosts.station("older");
-    let plain = "--key eve/node.key --config team/operator.toml";
+    let plain = "--key eve/node.key --config team/operator.toml --unsealed demo/open";
     // The copy has forgotten the revocation.
     hosts
         .run("member", &format!("pub demo/open -m back {plain}"))

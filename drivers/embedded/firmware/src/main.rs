@@ -54,6 +54,7 @@ fn main() -> ! {
         .station(station)
         .stored_epoch(u64::from_be_bytes(host::load(c"epoch")))
         .allow_local(Channel::IS_LOCAL)
+        .unsealed(&[TOPIC])
         // Only the keepalive can detect a cut serial line.
         .probe_every(Channel::PROBE_EVERY);
     let mut unsettled = [0; FRAME];

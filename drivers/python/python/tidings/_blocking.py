@@ -1,6 +1,6 @@
 """The calls that block. Any thread may make them, and Ctrl-C interrupts each."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from . import _native, _thread_wait
@@ -23,6 +23,7 @@ def open(
     *,
     key: Path | None = None,
     group_keys: Path | None = None,
+    unsealed: Sequence[str] | None = None,
     resend_for: Duration | None = None,
     outbox: Path | None = None,
     tally: Duration | None = None,
@@ -34,6 +35,10 @@ def open(
     address such as "tcp://127.0.0.1:7400". With an address, the node has a fresh key unless `key`
     names a file from `create_key`. `group_keys` names a file from `create_group_keys`.
 
+    A node that has a group refuses to publish on the other topics of that realm, because they
+    would leave in the clear. `unsealed` lists the filters under which it may, in place of the
+    target's own list.
+
     The node resends each publication, and waits for an absent station, for `resend_for`. The
     default is five minutes. Then `open` raises `Unreachable`, or after `timeout` `TimedOut`.
 
@@ -41,7 +46,7 @@ def open(
     delivers it when it can. Such a node needs a lasting key, and `open` waits for no link.
     With `tally`, it signs a list of its sent facts that often. The folder remembers this.
     """
-    step = _native.open(target, key, group_keys, resend_for, outbox, tally, timeout)
+    step = _native.open(target, key, group_keys, unsealed, resend_for, outbox, tally, timeout)
     return Node(wait(step, timeout))
 
 

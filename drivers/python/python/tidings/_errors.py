@@ -46,7 +46,10 @@ class Refused(Error):
 
     @property
     def reason(self) -> str | None:
-        """A code such as "not_permitted", if a station does not serve a reader or a view."""
+        """A code such as "not_permitted", if a station does not serve a reader or a view.
+
+        It is "not_sealed" for a topic outside the node's groups and its `unsealed`.
+        """
         return str(self.args[1]) if len(self.args) > 1 else None
 
 

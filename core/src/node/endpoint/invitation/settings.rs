@@ -86,6 +86,9 @@ impl Invitation {
         for (realm, key) in self.trust {
             settings = settings.configure(|config| config.trust(realm, key));
         }
+        for filter in self.unsealed {
+            settings = settings.configure(|config| config.unsealed(filter));
+        }
         let pass = self.pass.iter().flat_map(|pass| pass.as_bytes());
         let token = Vec::from_iter(pass.chain(self.grants.iter().flatten()).copied());
         let group = Group::new(realm, self.group).pull_keys();

@@ -30,7 +30,7 @@ pub(super) fn remedy(code: &CodeInfo) -> Option<&'static str> {
             "give a --key that the station's --may-publish allows on this topic; if the realm has moved to a relay, put that into stations"
         }
         ("PublishRefusal", "not_sealed") => {
-            "publish inside your group, with --keys or with --group and --grant; otherwise narrow the station's sealed"
+            "publish inside your group, with --keys or with --group and --grant; to send plaintext, narrow the station's sealed, and give the node --unsealed or node.unsealed"
         }
         ("PublishRefusal", "expired") => "check the clocks, or raise pub --ttl",
         ("PublishRefusal", "window_full") => "raise station.limits.publish_window",

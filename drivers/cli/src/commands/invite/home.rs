@@ -17,7 +17,9 @@ use tidings_common::internal::check_tally;
 use unicode_normalization::UnicodeNormalization;
 
 use crate::commands::up::folder::{Folder, Realm, unwritable, write};
+use crate::commands::up::station_file;
 use crate::files::keyfile;
+use crate::files::tomlfile::quoted;
 use crate::terminal::exit::Failure;
 use crate::values::parse;
 
@@ -85,6 +87,7 @@ pub(super) fn node(home: &Path, id: Option<NodeId>) -> Result<NodeId, Failure> {
 /// Writes the member's grants and its configuration.
 pub(super) fn fill(
     home: &Path,
+    folder: &Folder,
     realm: &Realm,
     stations: &[String],
     outbox: OutboxArgs,
@@ -93,6 +96,9 @@ pub(super) fn fill(
     write(&home.join(GRANT), grants)?;
     let table = realm.node_table(stations);
     let mut text = format!("{table}key = \"{KEY}\"\ngrant = \"{GRANT}\"\n");
+    if let Some(filter) = station_file::unsealed(folder, realm) {
+        text += &format!("unsealed = [{}]\n", quoted(&filter));
+    }
     if outbox.outbox || outbox.tally.is_some() {
         text += "outbox = \"outbox\"\n";
     }

@@ -245,7 +245,15 @@ impl Invitations<'_> {
     ) -> Result<(NodeId, Vec<u8>), Failure> {
         let fill = |home: &Path, node| {
             let GrantFile { text, grant } = grants.sign(None, node)?;
-            home::fill(home, self.realm, self.stations, self.outbox, &text).map(|()| (node, grant))
+            home::fill(
+                home,
+                self.folder,
+                self.realm,
+                self.stations,
+                self.outbox,
+                &text,
+            )
+            .map(|()| (node, grant))
         };
         // The earlier run may be long past, and may have had other flags.
         if let State::Written(node) = state {

@@ -21,6 +21,7 @@ use super::home::{self, CONFIG, GRANT, KEY, OutboxArgs};
 use super::{grant_file, theft};
 use crate::commands::membership::{self, DeliveryArgs, Issued, TermNotes, Terms, now};
 use crate::commands::up::folder::{Folder, Realm, read_id, unwritable, write};
+use crate::commands::up::station_file;
 use crate::files::keyfile;
 use crate::terminal::exit::{Exit, Failure, print, write_failure, write_output};
 use crate::terminal::stderr::log;
@@ -132,6 +133,9 @@ impl Member {
         if let Some(address) = addresses.websocket {
             invitation["websocket"] = json!([address.to_string()]);
         }
+        if let Some(filter) = station_file::unsealed(&self.folder, &self.realm) {
+            invitation["unsealed"] = json!([filter]);
+        }
         if let Some(inviter) = &self.inviter {
             invitation["inviter"] = json!(inviter.filters());
         }
@@ -172,7 +176,14 @@ impl Member {
         let (name, draft) = (&self.name, self.draft_folder()?);
         let node = home::node(draft.path(), id)?;
         let grants = grant_file::text(&self.realm, None, node, life)?;
-        home::fill(draft.path(), &self.realm, stations, outbox, &grants)?;
+        home::fill(
+            draft.path(),
+            &self.folder,
+            &self.realm,
+            stations,
+            outbox,
+            &grants,
+        )?;
         let exit = self.admit_with_folder(draft, node, life).await?;
         let next = match id {
             Some(_) => format!("its owner adds the key as {KEY} and {KEY}.epoch"),

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use tidings_common::files::NodeConfig;
 
 use crate::settings::node_args::NodeArgs;
 use crate::settings::sealing::SealArgs;
@@ -62,6 +63,10 @@ pub(crate) struct PubArgs {
     /// they have all; the outbox remembers this [default: node.tally of --config]
     #[arg(long, value_name = "TIME", value_parser = parse::duration, conflicts_with_all = ["one", "ttl"])]
     pub(crate) tally: Option<Duration>,
+    /// Allow plaintext on these topics, although the node has a group in their realm; repeatable
+    /// [default: node.unsealed of --config]
+    #[arg(long, value_name = "FILTER", value_parser = NodeConfig::parse_unsealed)]
+    pub(crate) unsealed: Vec<String>,
     #[command(flatten)]
     pub(crate) seal: SealArgs,
     #[command(flatten)]

@@ -55,6 +55,17 @@ fn sealed_filters(realm: &Realm, args: &UpArgs) -> Vec<String> {
     filters
 }
 
+/// The setting `unsealed` of a new member. It lets the member publish beside its group, unless the
+/// folder seals the whole realm, or its file cannot be read.
+pub(crate) fn unsealed(folder: &Folder, realm: &Realm) -> Option<String> {
+    let text = tomlfile::read_text(&folder.station_file()).ok()?;
+    let file: DocumentMut = text.parse().ok()?;
+    let sealed = file.get("station")?.get("sealed").and_then(Item::as_array);
+    let whole = format!("{}/**", realm::name(None, &realm.group));
+    let mut filters = sealed.into_iter().flatten().filter_map(|it| it.as_str());
+    filters.all(|it| it.trim() != whole).then_some(whole)
+}
+
 pub(crate) fn save_listen(folder: &Folder, listen: &str) -> Result<(), Failure> {
     edit(folder, |station| station["listen"] = value(listen))
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{ONLY_THE_GROUP, publish, realm, up};
+use super::{ONLY_THE_GROUP, realm, up};
 use crate::daily_use::site::{Process, Site};
 
 fn publish_typo(site: &Site) -> Process {
@@ -16,16 +16,6 @@ fn has_stored_plaintext(site: &Site) -> bool {
 }
 
 #[test]
-fn a_new_realm_refuses_a_topic_outside_its_group_and_the_publisher_names_the_group() {
-    let (site, service) = realm(&["alice"]);
-    let refused = publish_typo(&site).exits(4).logged("not_sealed");
-    refused.logged("at or below the group \"demo/acme\"");
-    publish(&site, "alice", "-m salaries").exits(0);
-    service.stops("-TERM", 0);
-    assert!(!has_stored_plaintext(&site));
-}
-
-#[test]
 fn a_folder_keeps_the_narrower_seal_of_its_first_start() {
     let site = Site::new();
     up(&site, ONLY_THE_GROUP).stops("-TERM", 0);
@@ -33,7 +23,14 @@ fn a_folder_keeps_the_narrower_seal_of_its_first_start() {
     assert!(site.read("team/station.toml").contains(line));
     let service = up(&site, "");
     site.start("invite team alice").exits(0);
+    assert!(
+        site.read("alice/node.toml")
+            .contains("unsealed = [\"demo/**\"]\n")
+    );
     publish_typo(&site).exits(0);
+    // The flag replaces the list of the file.
+    let narrower = "pub demo/acne/pay --config alice/node.toml -m x --unsealed demo/open";
+    site.start(narrower).exits(4).logged("not_sealed");
     service.stops("-TERM", 0);
     assert!(has_stored_plaintext(&site));
 }
@@ -43,5 +40,36 @@ fn a_flag_never_narrows_the_seal_of_an_existing_folder() {
     let (site, service) = realm(&["alice"]);
     service.stops("-TERM", 0);
     let _service = up(&site, ONLY_THE_GROUP);
-    publish_typo(&site).exits(4).logged("not_sealed");
+    site.start("invite team bob").exits(0);
+    assert!(!site.read("bob/node.toml").contains("unsealed"));
+    site.start("pub demo/acne/pay --config bob/node.toml -m x --unsealed demo/**")
+        .exits(4)
+        .logged("the station accepts only sealed publications");
+}
+
+#[test]
+fn pub_refuses_plaintext_in_the_realm_of_any_configured_group() {
+    let site = Site::new();
+    site.start("group keygen demo/acme group.keys").exits(0);
+    let trust = format!("trust = ['demo={}']", "ab".repeat(32));
+    let trusted = format!("group = 'demo/acme'\n{trust}");
+    for (settings, words, is_refused) in [
+        ("keys = 'group.keys'", "demo/open", true),
+        ("keys = 'group.keys'", "other/open", false),
+        (
+            "keys = 'group.keys'\nunsealed = ['demo/*']",
+            "demo/open",
+            false,
+        ),
+        ("group = 'demo/acme'\nrealm = 'demo'", "dmeo/acme/pay", true),
+        ("group = 'acme/pay'", "acme/pya --realm demo", true),
+        (&trusted, "acme/pay --realm demo", true),
+        (&trusted, "open --realm other", false),
+    ] {
+        site.write("node.toml", format!("[node]\n{settings}\n"));
+        let flags = "--config node.toml --station tcp://127.0.0.1:PORT --wait 1ms";
+        let run = site.start(&format!("pub {words} -m x {flags}"));
+        let log = run.exits(if is_refused { 4 } else { 3 }).err();
+        assert_eq!(log.contains("node.unsealed"), is_refused, "{words}: {log}");
+    }
 }

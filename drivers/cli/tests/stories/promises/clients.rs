@@ -3,6 +3,8 @@
 
 use std::path::Path;
 
+use serde_json::{Value, json};
+
 use super::Column;
 use super::realm::{Cell, Realm};
 use crate::common::{TIMEOUT, numbers, wait_until};
@@ -25,6 +27,7 @@ table! {
     }
     a_lost_fact_fails_the_program,
     a_waiting_sender_learns_that_the_log_is_full,
+    an_unsealed_topic_needs_the_setting,
     a_revoked_reader_is_told,
     a_reader_resumes_after_an_hour,
     a_restore_gives_each_reader_one_gap,
@@ -64,6 +67,33 @@ fn a_waiting_sender_learns_that_the_log_is_full(cell: &mut Cell, client: Client)
     sender.exits(0);
     let stored = realm.read("writer", 0, &format!("{NEWS} --since start"))?;
     assert_eq!(stored.payloads().len(), 20);
+    Ok(())
+}
+
+/// `security.md`, "Sealed groups". This station would accept each of these facts.
+fn an_unsealed_topic_needs_the_setting(cell: &mut Cell, client: Client) -> Outcome {
+    let realm = open(cell, "--sealed 'demo/acme/**'")?;
+    let mut invitation: Value = serde_json::from_str(&realm.shell.read("user.json")).unwrap();
+    let allowed = invitation.as_object_mut().unwrap().remove("unsealed");
+    (realm.shell.site).write("strict.json", invitation.to_string());
+    let send = |arguments, line| {
+        client
+            .start(&realm, &format!("send {arguments}"))
+            .feed(line)
+    };
+    for arguments in [
+        "strict.json demo/open",
+        "strict.json demo/acne/pay demo/open",
+    ] {
+        let run = finish(send(arguments, "salaries\n"));
+        let names_step = run.err.contains("not_sealed") && run.err.contains("unsealed");
+        assert!(run.code != 0 && names_step, "{run:?}");
+    }
+    assert_eq!(allowed, Some(json!(["demo/**"])));
+    send("user.json demo/open", "invited\n").exits(0);
+    send("strict.json demo/open 'demo/*'", "allowed\n").exits(0);
+    let stored = realm.read("writer", realm.far(), "'demo/**' --since start")?;
+    assert_eq!(stored.payloads(), ["invited", "allowed"]);
     Ok(())
 }
 

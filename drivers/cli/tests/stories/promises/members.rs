@@ -24,6 +24,7 @@ promises! {
         backbone: NoMeaning("each host has its own secret, so no station hears of another's"),
     },
     a_member_follows_each_state_of_the_others,
+    a_mistyped_topic_leaves_no_plaintext,
 }
 
 /// `up.md`, "Members"
@@ -147,6 +148,26 @@ fn a_guest_ends_by_itself_and_its_facts_stay_readable(cell: &mut Cell) -> Outcom
         month$ pub demo/acme/a -m hello
         $ tidings invite team guest --id $(tidings id guest/node.key) --for 1h --json
         guest$ pub demo/plain -m again ~> 0",
+    )
+}
+
+/// `security.md`, "Sealed groups"
+fn a_mistyped_topic_leaves_no_plaintext(cell: &mut Cell) -> Outcome {
+    cell.open("", &["desk"])?.script(
+        r#"# A node without the group relies on the station.
+        $ cp -a desk bare && sed -i /^gr/d bare/node.toml
+        bare$ pub demo/acne/pay -m salaries => 4 not_sealed
+        bare$ pub acme/pay --realm demo -m salaries => 4 not_sealed
+        desk$ pub demo/acne/pay -m salaries => 4 not_sealed…the group "demo/acme"…--unsealed
+        desk$ pub acme/pay --realm demo -m salaries => 4 not_sealed…--unsealed
+        $ echo 'realm = "demo"' >>desk/node.toml
+        desk$ pub dmeo/acme/pay -m salaries => 4 not_sealed…--unsealed
+        desk$ pub dmeo/acme/pay -m salaries --unsealed '**' => 4 the station accepts only sealed
+        desk$ pub demo/acme/pay -m salaries
+        desk$ read '**' ~> desk:salaries
+        # The logs hold topics in the clear, but not this payload.
+        $ grep -rl --include '*.sqlite*' --include '*.blk' demo/acme/pay .
+        $ grep -rl --include '*.sqlite*' --include '*.blk' salaries . => 1"#,
     )
 }
 
