@@ -70,6 +70,8 @@ pub enum Entry {
     Position(SubscriptionId, Vec<u8>),
     /// The client has numbered a publication. An announcement has no ticket.
     Published(Option<Ticket>, Fact),
+    /// The application has pulled the item that was returned last, and has thereby consumed it.
+    Pulled(SubscriptionId),
     /// A fact with an explicit time to live has entered a reader's queue.
     Queued(SubscriptionId, Fact),
     /// The client has given this epoch to a publication that it had not sent yet.
@@ -120,6 +122,11 @@ impl Entry {
 
     pub(crate) fn returned(id: SubscriptionId, item: &Item) -> Option<Self> {
         Some(Self::Returned(id, Seen::of(item)?))
+    }
+
+    /// Returns `None` for an item that has had no `Returned`.
+    pub(crate) fn pulled(id: SubscriptionId, item: &Item) -> Option<Self> {
+        Seen::of(item).map(|_| Self::Pulled(id))
     }
 
     /// Returns `None` unless the view has started a feed in place of `earlier_feed`.

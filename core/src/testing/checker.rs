@@ -276,6 +276,7 @@ impl Checker {
                     it.add_returned(at, facts.intern(item));
                 });
             }
+            Entry::Pulled(id) => readers.update(run, id, |it| it.consume_last_returned()),
             Entry::Outbox(event) => {
                 let node = self.runs[run.0].node;
                 self.outboxes.read(facts, (run, node), at, event);

@@ -16,9 +16,10 @@ use alloc::vec::Vec;
 
 use super::Store;
 use super::waits::is_drained;
+use crate::pump::Pump;
 use crate::reader::{Reader, SavePace};
 use crate::wire::wrapper::Wrapper;
-use crate::{Client, Duration, Instant, Misuse, Notice, SubscriptionId};
+use crate::{Client, Duration, Instant, Item, Misuse, SubscriptionId};
 
 #[derive(Debug, Default)]
 pub(super) struct Positions(Vec<Saver>);
@@ -97,10 +98,12 @@ impl Positions {
         Ok(saver.wrapper.wrap(saver.reader.committed(client)?))
     }
 
-    /// Notes a notice that the application is about to get. A loss is saved like a commit, so that
+    /// Notes an item that the application is about to get. A loss is saved like a commit, so that
     /// the next run does not report it again.
-    pub(super) fn handle_notice(&mut self, id: SubscriptionId, notice: &Notice) {
-        if let Some(saver) = self.find(id).filter(|_| notice.is_loss()) {
+    pub(super) fn handle_item(&mut self, id: SubscriptionId, item: &Item) {
+        if matches!(item, Item::Notice(notice) if notice.is_loss())
+            && let Some(saver) = self.find(id)
+        {
             saver.has_commit = true;
             if matches!(saver.phase, Phase::BeforeGap) {
                 saver.phase = Phase::Starting;
@@ -124,11 +127,8 @@ impl Positions {
         self.0.iter().map(|saver| saver.reader.id()).collect()
     }
 
-    pub(super) fn poll_request(&mut self, client: &mut Client, now: Instant) -> Option<Store> {
-        let request = self
-            .0
-            .iter_mut()
-            .find_map(|it| it.poll_request(client, now));
+    pub(super) fn poll_request(&mut self, pump: &mut Pump, now: Instant) -> Option<Store> {
+        let request = self.0.iter_mut().find_map(|it| it.poll_request(pump, now));
         self.remove_ended();
         request
     }
@@ -167,8 +167,10 @@ impl Positions {
 }
 
 impl Saver {
-    fn poll_request(&mut self, client: &mut Client, now: Instant) -> Option<Store> {
-        if is_drained(client, self.reader.id()) {
+    fn poll_request(&mut self, pump: &mut Pump, now: Instant) -> Option<Store> {
+        // The application of a held reader may still work on the last fact, and then commit it.
+        let (is_held, client) = (pump.is_held(self.reader.id()), pump.client_mut());
+        if !is_held && is_drained(client, self.reader.id()) {
             self.end(client);
         }
         if self.is_storing {

@@ -26,14 +26,17 @@ pub enum Step<'a> {
     Finished,
     /// Pass this fact or notice to the application. A notice may report
     /// [a loss](crate::Notice::is_loss), or that a station refuses the reader.
+    ///
+    /// The reader's next commit covers this item. If another task processes it, let that task
+    /// [pull](Endpoint::poll_item) its items instead.
     Item(SubscriptionId, Item),
     /// The link to this station is established, until the next [`Close`](Self::Close). Nothing
     /// must be done, but a [call](Endpoint::call) fails without a link.
     Linked(StationRef),
     /// Log an [`Action::Report`], which says for example why a station cannot be reached. An
-    /// [`Action::Ready`] announces the changes of a [view](Endpoint::latest), the result of a
-    /// [call](Endpoint::call) or the requests of a [service](Endpoint::serve). [`Action::Keys`] and
-    /// [`Action::Progress`] only inform.
+    /// [`Action::Ready`] announces the items of a [held reader](Endpoint::poll_item), the changes
+    /// of a [view](Endpoint::latest), the result of a [call](Endpoint::call) or the requests of a
+    /// [service](Endpoint::serve). [`Action::Keys`] and [`Action::Progress`] only inform.
     Other(Action),
     /// A submission has its result. Each gets exactly one.
     Settled(Submission, Result<Accepted, Error>),

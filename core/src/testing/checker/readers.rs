@@ -72,6 +72,18 @@ impl Reader {
         self.returned.push((at, item));
     }
 
+    /// A journal is read late, so the application may have consumed later items meanwhile. This one
+    /// takes its place before those.
+    pub(super) fn consume_last_returned(&mut self) {
+        let Some((last, earlier)) = self.returned.split_last() else {
+            return;
+        };
+        let is_earlier = |item: &Item| earlier.iter().rev().any(|it| it.1 == *item);
+        let before = self.consumed.iter().rposition(|it| is_earlier(&it.1));
+        let place = before.map_or(0, |index| index + 1);
+        self.consumed.insert(place, last.clone());
+    }
+
     pub(super) fn commit(&mut self) {
         self.committed = self.returned.len();
     }

@@ -217,7 +217,8 @@ impl Audit {
                 self.epoch = self.epoch.max(bound);
                 run.expose(Exposure::StoredEpoch);
             }
-            // An application may ignore the changes of a view, and only look at its values.
+            // An application may ignore the changes of a view, and only look at its values. A held
+            // reader may be busy for any time.
             Call::Announced(ready @ Ready::Service(_)) => run.debts.add(Debt::Output(ready), now),
             Call::Announced(_) => {}
             Call::Took(ready, has_got_output) => {
@@ -258,11 +259,12 @@ impl Audit {
         match call {
             ReaderCall::Started(request) => positions.start(reader, &request)?,
             ReaderCall::Returned(item) => {
-                if matches!(&item, ItemId::Notice(it) if matches!(**it, Notice::Ended { .. })) {
-                    positions.stop(reader);
-                }
-                run.items.add(reader, item, run.now.mono);
-                run.expose(Exposure::Item);
+                self.handle_item(reader, &item);
+                self.run.items.add(reader, item, self.run.now.mono);
+            }
+            ReaderCall::Pulled(item) => {
+                run.timing.handle_input();
+                self.handle_item(reader, &item);
             }
             ReaderCall::Committed if run.items.has_any_of(reader) => {
                 return Err(Breach::EarlyCommit);
@@ -291,6 +293,13 @@ impl Audit {
             }
         }
         Ok(())
+    }
+
+    fn handle_item(&mut self, reader: SubscriptionId, item: &ItemId) {
+        if matches!(item, ItemId::Notice(it) if matches!(**it, Notice::Ended { .. })) {
+            self.positions.stop(reader);
+        }
+        self.run.expose(Exposure::Item);
     }
 }
 

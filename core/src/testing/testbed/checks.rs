@@ -107,6 +107,9 @@ impl Testbed {
     /// an item. Call this for facts and notices, at the place where your application handles them.
     /// [`check`](Self::check) then also finds what is lost on the way there.
     ///
+    /// Do not pass an item of [`poll_item`](Endpoint::poll_item). The bed counts that as consumed
+    /// when it is pulled, so it would report a repeat.
+    ///
     /// # Panics
     /// The node is stopped.
     #[track_caller]

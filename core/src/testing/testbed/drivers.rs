@@ -217,7 +217,7 @@ impl Testbed {
     /// | Answer `Dial`. | 30 s |
     /// | Report the end of a stream, and close after `Close`. | 2 s |
     /// | Answer the `Store` of an epoch or a first position. Later positions may wait, to spare flash. | 60 s |
-    /// | [`consume`](Self::consume) each item, and do so before its commit. | 60 s |
+    /// | [`consume`](Self::consume) each [`Step::Item`], and do so before its commit. A [pulled](Endpoint::poll_item) item counts as consumed. | 60 s |
     /// | Take changes and requests until `None`. A view's changes may also be ignored altogether. | 10 s |
     /// | Pass the present time, poll before each sleep, and wake by the deadline. | 1 s |
     /// | Start each run with new entropy, and with the epoch and the positions that were last called `stored`. | |

@@ -29,6 +29,7 @@ pub(super) enum Habit {
     FailsToStoreAtTimes,
     HoldsItems,
     NamesTwoReadersOfOneFilter,
+    PullsEveryOtherItem,
     StoresPositionWithData,
     StoresRarely,
     StoresSlowly,
@@ -194,6 +195,12 @@ impl Device {
                 self.node.hold_items(id, true);
                 self.plan(bed, 3_000, Job::Process(id, item));
             }
+            PullsEveryOtherItem => {
+                self.process(bed, flash, id, &item);
+                if let Some(pulled) = self.node.poll_item(id) {
+                    self.carry_out_order(flash, id, &pulled);
+                }
+            }
             _ => self.process(bed, flash, id, &item),
         }
     }
@@ -201,6 +208,10 @@ impl Device {
     fn process(&mut self, bed: &mut Testbed, flash: &mut Flash, id: SubscriptionId, item: &Item) {
         bed.consume(self.host, id, item);
         self.node.hold_items(id, false);
+        self.carry_out_order(flash, id, item);
+    }
+
+    fn carry_out_order(&mut self, flash: &mut Flash, id: SubscriptionId, item: &Item) {
         let Item::Fact(order) = item else { return };
         let number = order.decode::<&str>().unwrap().parse();
         flash.orders.push(number.unwrap());

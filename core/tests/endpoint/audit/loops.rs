@@ -75,6 +75,11 @@ fn an_application_may_hold_items_and_have_two_readers_of_one_filter() {
 }
 
 #[test]
+fn an_application_may_pull_items_between_its_steps() {
+    assert_right(&[PullsEveryOtherItem]);
+}
+
+#[test]
 fn the_bed_does_not_settle_while_an_application_holds_the_last_item_of_an_old_backlog() {
     let mut site = Site::new(HoldsItems);
     site.run_for(MINUTE);

@@ -83,10 +83,6 @@ impl<K: Ord, S: Store<K, ()>> Set<K, S> {
         let entries = self.0.extract_if(keys, move |key, ()| select(key));
         entries.map(|(key, ())| key)
     }
-
-    pub(crate) fn difference<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a K> {
-        self.iter().filter(|key| !other.contains(*key))
-    }
 }
 
 impl<K, S: Store<K, ()>> Default for Set<K, S> {

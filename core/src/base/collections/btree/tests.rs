@@ -175,7 +175,6 @@ proptest! {
         let set = &mut BTreeSet::from_iter(first.clone());
         let model = &mut model::BTreeSet::from_iter(first);
         let mut other = BTreeSet::from_iter(second.clone());
-        assert!(set.difference(&other).eq(model.difference(&second.iter().copied().collect())));
         assert!(set.range(keys).eq(model.range(keys)));
         for key in second {
             same!(set, model, |it| match key % 3 {

@@ -186,7 +186,7 @@ impl fmt::Display for Breach {
             }
             Self::EarlyCommit => {
                 "it has called `commit` before `consume` has had each of the reader's facts and \
-                 notices"
+                 notices; in place of a queue, hold the reader and take them with `poll_item`"
             }
             Self::EarlyEnd => {
                 "`loaded` has got `None`, although the store had a further record; check that it \
@@ -206,8 +206,8 @@ impl fmt::Display for Breach {
                 return write!(f, "{text}{suspects}");
             }
             Self::NoPoll => {
-                "it has given the node work since the last `Wait`, for example with `received` or \
-                 `submit`; poll again after every other method"
+                "it has given the node work since the last `Wait`, for example with `received`, \
+                 `submit` or `poll_item`; poll again after every other method"
             }
             Self::NoPosition(filter) => {
                 write!(f, "a reader of {filter:?} ")?;
