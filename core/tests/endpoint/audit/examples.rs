@@ -4,6 +4,7 @@
 //! `Endpoint` that passes its items to `consume`, and finishes when the power fails.
 
 pub(crate) mod system;
+mod tasks;
 
 mod member {
     use super::system::audited as tidings;

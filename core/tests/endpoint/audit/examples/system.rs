@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use tidings::endpoint::Store;
 use tidings::pump::Wait;
 use tidings::testbed::{self, Host, Setup, Testbed};
-use tidings::{Endpoint, Entropy, Instant, Now, StationRef};
+use tidings::{Endpoint, Entropy, Instant, Item, Now, StationRef, SubscriptionId};
 
 use crate::audit::site::Office;
 
@@ -29,8 +29,17 @@ pub(super) struct World {
 }
 
 impl World {
-    /// Starts `main` again after each power cut, and checks the bed at the end.
+    /// Like `run`, and checks the bed at the end.
     pub(super) fn play(seed: u64, main: impl Fn() -> Result<()>) -> Self {
+        let world = Self::run(seed, main);
+        if let Err(error) = world.bed.check() {
+            panic!("seed {seed}: {error}");
+        }
+        world
+    }
+
+    /// Starts `main` again after each power cut, until the story is over.
+    pub(super) fn run(seed: u64, main: impl Fn() -> Result<()>) -> Self {
         let (mut bed, mut office, host) = Office::open(Setup::private("demo/acme"));
         bed.audit(host);
         bed.start_faults(seed);
@@ -47,14 +56,20 @@ impl World {
             main().unwrap();
         }
         let world = WORLD.take().unwrap();
-        if let Err(error) = world.bed.check() {
-            panic!("seed {seed}: {error}");
-        }
-        assert!(world.boots > 2, "seed {seed}");
+        assert!(world.boots > 2 || world.bed.check().is_err(), "seed {seed}");
         world
     }
 
-    fn sleep(&mut self, deadline: Instant) {
+    /// Whether the power fails now, or the story is over.
+    pub(super) fn ends_run(&mut self, node: &mut Endpoint) -> bool {
+        self.bed.cuts_power(self.host, node) || self.round_ends_at.is_none()
+    }
+
+    pub(super) fn consume(&mut self, reader: SubscriptionId, item: &Item) {
+        self.bed.consume(self.host, reader, item);
+    }
+
+    pub(super) fn sleep(&mut self, deadline: Instant) {
         let Some(end) = self.round_ends_at else {
             return;
         };
@@ -65,7 +80,7 @@ impl World {
     }
 }
 
-fn with<T>(call: impl FnOnce(&mut World) -> T) -> T {
+pub(super) fn with<T>(call: impl FnOnce(&mut World) -> T) -> T {
     WORLD.with_borrow_mut(|world| call(world.as_mut().unwrap()))
 }
 
@@ -120,12 +135,18 @@ impl Socket {
 
     pub(crate) fn read(&mut self, wait: Wait<'_>) -> Option<(StationRef, io::Result<&[u8]>)> {
         with(|world| world.sleep(wait.deadline));
-        let (socket, station) = (self.socket?, *wait.may_read.first()?);
-        let Some(bytes) = with(|world| world.bed.read_socket(socket)) else {
-            return Some((station, Err(ErrorKind::UnexpectedEof.into())));
-        };
-        self.buffer = bytes;
-        (!self.buffer.is_empty()).then_some((station, Ok(&self.buffer)))
+        let (_, station) = (self.socket?, *wait.may_read.first()?);
+        match self.read_now() {
+            Ok([]) => None,
+            result => Some((station, result)),
+        }
+    }
+
+    pub(super) fn read_now(&mut self) -> io::Result<&[u8]> {
+        let socket = self.socket.ok_or(ErrorKind::NotConnected)?;
+        let bytes = with(|world| world.bed.read_socket(socket));
+        self.buffer = bytes.ok_or(ErrorKind::UnexpectedEof)?;
+        Ok(&self.buffer)
     }
 
     pub(crate) fn close(&mut self) {
@@ -151,13 +172,12 @@ pub(super) mod audited {
 
         impl Endpoint {
             pub(crate) fn poll(&mut self, now: Now) -> Step<'_> {
-                let is_over = with(|it| it.round_ends_at.is_none());
-                if with(|it| it.bed.cuts_power(it.host, &mut self.0)) || is_over {
+                if with(|it| it.ends_run(&mut self.0)) {
                     return Step::Finished;
                 }
                 let step = self.0.poll(now);
                 if let Step::Item(reader, item) = &step {
-                    with(|it| it.bed.consume(it.host, *reader, item));
+                    with(|it| it.consume(*reader, item));
                 }
                 step
             }
