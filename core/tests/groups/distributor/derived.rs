@@ -322,6 +322,9 @@ fn members_follow_a_rekey_within_a_minute() {
     let (old, new) = (secret(1, DAY), secret(2, DAY));
     let site = &mut site(with(&old));
     let [writer, reader] = [WRITER, READER].map(|node| Member::join(site, node));
+    // From its first call on, the writer keeps its key ready.
+    writer.publish(site).unwrap();
+    reader.read_one(site);
     rekey(site, &[new.clone(), old]);
     site.run_ms(46_000);
     writer.publish(site).unwrap();
@@ -335,6 +338,9 @@ fn a_later_secret_takes_over_without_a_failed_pull_at_any_rotation() {
         let old = secret(1, ROTATION);
         let site = &mut site(with(&old));
         let [writer, reader] = [WRITER, READER].map(|node| Member::join(site, node));
+        // From its first call on, the writer keeps its key ready.
+        writer.publish(site).unwrap();
+        reader.read_one(site);
         let from = now(site) + 5 * MINUTE;
         let new = secret(2, rotation).seals_from(WallMs::new(from));
         rekey(site, &[new.clone(), old.clone()]);
