@@ -306,6 +306,7 @@ fn numbers_and_sizes_are_read_as_they_are_written() {
             .expect("valid")
             .station
             .limits
+            .clone()
     };
     assert_eq!(limits("links = 1_000").links, 1000);
     assert_eq!(limits("links = 0x10").links, 16);
