@@ -194,7 +194,7 @@ fn parse_who(text: &str) -> Result<Admission, String> {
     })
 }
 
-/// The inverse of [`parse_who`].
+/// The inverse of `parse_who`.
 pub fn who_text(who: &Admission) -> String {
     match who {
         Admission::Open => "open".to_owned(),
