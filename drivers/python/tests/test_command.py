@@ -87,7 +87,8 @@ def test_the_command_continues_from_a_readers_position(station, node, command):
 
 def test_only_the_holders_of_group_keys_can_read(station, node):
     tidings.create_group_keys("acme.keys", "demo/acme")
-    with tidings.open(station.address, group_keys=Path("acme.keys"), unsealed=["demo/open"]) as member:
+    keys = Path("acme.keys")
+    with tidings.open(station.address, group_keys=keys, unsealed=["demo/open"]) as member:
         member.send(NEWS, "secret")
         with pytest.raises(tidings.Refused, match="unsealed") as refused:
             member.send("demo/acne/news", "mistyped")
