@@ -325,10 +325,13 @@ fn a_step_moves_only_the_wall_clock_of_one_host() {
     let (mut bed, pump, desk) = pump_and_desk(private());
     bed.step_clock(pump, -90_000);
     bed.run_for(MINUTE);
+    // After a step of its clock, a quiet member checks its distributor before it seals.
     submit(&mut bed, pump, 1);
+    bed.run_for(SECOND);
+    submit(&mut bed, pump, 2);
     let (stepped, right) = (bed.now(pump), bed.now(desk));
     assert_eq!(stepped.mono, right.mono);
-    assert_eq!(bed.facts(desk)[0].published_at().since(right.wall), -90_000);
+    assert_eq!(bed.facts(desk)[1].published_at().since(right.wall), -90_000);
 }
 
 #[test]
