@@ -277,6 +277,11 @@ impl Lookups {
         })
     }
 
+    /// Whether any answer until `by` was a refusal.
+    pub(super) fn has_refused(&self, about: &LookupSubject, by: Instant) -> bool {
+        (self.answers_for(about)).any(|(at, until)| at <= by && until.is_none())
+    }
+
     /// Adds the lookup counts to a tally.
     pub(super) fn add_to(&self, tally: &mut Tally) {
         let faults = [

@@ -55,7 +55,7 @@ use crate::inbound::verdicts::{
     Decision, LookupId, LookupResult, SourceAnswer, VerdictCache, VerdictSlot,
 };
 use crate::record::Record;
-use crate::rules::patience::{Delay, Patience, RETRY_AFTER, Review};
+use crate::rules::patience::{Delay, PATIENCE, RETRY_AFTER, Review};
 use crate::{AskId, LinkId, NodeId, Notice, SubscriptionId};
 
 /// Once this many facts of new strangers wait, they count in full against the reader's credit. A
@@ -273,25 +273,24 @@ impl Admission {
                 None => Some(Rejection::Dropped(DropReason::OutOfDate)),
             };
         }
-        // A refusal would cause a notice that names the publisher. The signature must be checked
-        // first, or a forger could put any name into that notice.
-        if policy.would_name(&publisher) {
-            return None;
+        let would_name = policy.would_name(&publisher);
+        let rejection = if policy.is_patient {
+            // The reader waits until a lookup can start, so only a cached refusal stops the fact.
+            Rejection::Refused(self.verdicts.verdict(now, &key)?.err()?)
+        } else {
+            let (limits, (_, rate)) = (*self.verdicts.limits(), self.policies.with_rate(reader)?);
+            let may_look_up = |known| rate.has(now.mono, &limits, known, link);
+            Rejection::of(self.verdicts.stops(now, &key, may_look_up)?)?
+        };
+        match rejection {
+            // The refusal causes a notice that names the publisher. The signature must be checked
+            // first, or a forger could put any name into that notice.
+            Rejection::Refused(_) if would_name => None,
+            // A publisher with a running lookup may be about to get a lane. That lane needs
+            // verified numbers, so the publisher's overflow is not rejected here.
+            Rejection::Dropped(DropReason::HoldFull) => None,
+            rejection => Some(rejection),
         }
-        // A patient reader waits until a lookup can start, so only a cached refusal stops the fact.
-        if policy.patience != Patience::None {
-            return self
-                .verdicts
-                .verdict(now, &key)?
-                .err()
-                .map(Rejection::Refused);
-        }
-        let (limits, (_, rate)) = (*self.verdicts.limits(), self.policies.with_rate(reader)?);
-        let may_look_up = |known| rate.has(now.mono, &limits, known, link);
-        // A publisher with a running lookup may be about to get a lane. That lane needs verified
-        // numbers, so the publisher's overflow is not rejected here.
-        Rejection::of(self.verdicts.stops(now, &key, may_look_up)?)
-            .filter(|rejection| *rejection != Rejection::Dropped(DropReason::HoldFull))
     }
 
     /// Decides on a verified fact, once per source, and opens the necessary lookups. Only the
@@ -377,7 +376,7 @@ impl Admission {
         if policy.wants_terms() && date.is_some_and(is_in_doubt) {
             self.verdicts.expire(&key);
         }
-        let is_patient = policy.patience != Patience::None;
+        let is_patient = policy.is_patient;
         let decision = self.verdicts.judge_with(now, &key, is_patient, |known| {
             was_admitted = known;
             rate.take(now.mono, &limits, known, link)
@@ -406,7 +405,7 @@ impl Admission {
         decision: Decision,
         is_known: impl FnOnce() -> bool,
     ) -> Result<Wait, Rejection> {
-        let is_patient = self.policies.get(key.0).map(|p| p.patience) != Some(Patience::None);
+        let is_patient = self.policies.get(key.0).is_none_or(|p| p.is_patient);
         let lookup = match lookup_of(decision) {
             Ok(lookup) if !is_patient => return Ok(Wait::Lookup(lookup)),
             Err(rejection) if !is_patient || rejection.loss().is_none() => return Err(rejection),
@@ -645,25 +644,21 @@ impl Admission {
     /// Schedules another lookup for a hold, and returns when its failures began. Returns `None` if
     /// the wait is over.
     fn postpone(&mut self, now: Now, key: HoldKey, basis: Basis) -> Option<Instant> {
-        let policy = self.policies.get(key.0);
-        let policy = policy.filter(|policy| policy.retries || basis == Basis::Cache)?;
         let hold = self.holds.get(key)?;
         let since = hold.since.unwrap_or(now.mono);
-        let (patience, since, standing) = match hold.standing {
-            Standing::Known => (policy.patience, since, Standing::Known),
+        let (since, standing) = match hold.standing {
+            Standing::Known => (since, Standing::Known),
             // Without a link, no other facts arrive that a stranger could block. Its time limit
             // therefore starts again.
-            _ if !self.is_connected && policy.patience == Patience::Unlimited => {
-                (Patience::Limited, now.mono, Standing::New)
-            }
-            _ if basis == Basis::Lookup => (Patience::Limited, since, Standing::Undecided),
-            standing => (Patience::Limited, since, standing),
+            _ if !self.is_connected => (now.mono, Standing::New),
+            _ if basis == Basis::Lookup => (since, Standing::Undecided),
+            standing => (since, standing),
         };
         let at = match basis {
             Basis::Lookup => now.mono.saturating_add(RETRY_AFTER),
             Basis::Cache => self.next_window(now, key.0),
         };
-        patience.lasts(now.mono, since).then(|| {
+        (standing == Standing::Known || now.mono.saturating_since(since) < PATIENCE).then(|| {
             self.holds.retry_at(key, at, Some(since), standing);
             since
         })

@@ -281,7 +281,7 @@ impl Upstream {
                 start
             }
         };
-        let start = request.history.map(saved_wins);
+        let start = request.start().map(saved_wins);
         let id = self.subscriptions.insert(UpstreamSubscription {
             realm: request.realm,
             filter: request.filter.clone(),

@@ -5,7 +5,7 @@
 //! Before it delivers a fact, a client may have to *pull* (fetch) the key from the node that
 //! distributes it, or look up the publisher at a station. If that fails for a temporary reason, the
 //! facts can wait only in a subscription that withholds credit (flow control), because its stations
-//! then stop sending. `Subscribe::patience` selects the `Patience` accordingly.
+//! then stop sending. Any other subscription reports them as lost at once.
 
 use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant};
@@ -37,28 +37,6 @@ impl PullRetries {
         self.failures = self.failures.saturating_add(1);
         let wait = backoff(self.failures, MAX_ROTATION_MS).min(longest);
         now.saturating_add(jittered(wait, rng))
-    }
-}
-
-/// What a subscription does about a failure that may pass.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Patience {
-    /// It cannot stop its stations, so it reports the facts as lost at once.
-    None,
-    /// It reports them as lost after [`PATIENCE`].
-    Limited,
-    /// It keeps them, and reports the delay.
-    Unlimited,
-}
-
-impl Patience {
-    /// Whether facts still wait after failures that began at `since`.
-    pub(crate) fn lasts(self, now: Instant, since: Instant) -> bool {
-        match self {
-            Self::None => false,
-            Self::Limited => now.saturating_since(since) < PATIENCE,
-            Self::Unlimited => true,
-        }
     }
 }
 

@@ -85,7 +85,7 @@ fn a_reader_that_pauses_loses_nothing_in_a_realm_that_is_not_kept() {
     let reader = subscribe(&mut alone.net, alone.node, plain());
     let taken = alone.exchange(2000, 8, reader, 2);
     assert_eq!(facts(&taken), Vec::from_iter(0..2000));
-    assert_eq!(taken.len(), 2000);
+    assert_eq!(taken.len(), 2001, "the only notice is `CaughtUp`");
 }
 
 #[test]

@@ -156,6 +156,7 @@ fn modes_differ_and_each_accounts_for_every_fact() {
 fn a_pausing_stream_loses_nothing_however_slow_its_reader_is() {
     let mut pubsub = two_stations();
     let stream = pubsub.subscribe(open().on_full(OnFull::Pause).queue_capacity(8));
+    assert_eq!(crate::common::words(&pubsub.items(stream)), ["caught_up"]);
     let mut got = Vec::new();
     for number in 1..=600 {
         pubsub.publish(number);

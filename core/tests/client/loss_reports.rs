@@ -181,7 +181,8 @@ fn narrow() -> Node {
     let config = base_config(signer(1))
         .verification(Verification::Asked)
         .limits(limits);
-    let request = open().on_full(OnFull::Pause).queue_capacity(1);
+    // `CaughtUp` takes one of the two slots.
+    let request = open().on_full(OnFull::Pause).queue_capacity(2);
     let mut node = Node::with(config, 1, request);
     for seq in 1..=3 {
         node.seq(at(1), 0, seq);
@@ -213,7 +214,10 @@ fn a_dropped_anycast_skips_no_number() {
     got.extend(node.words());
     node.time(at(5000));
     got.extend(node.words());
-    assert_eq!(got, ["1", "2", "3", "4", "dropped bytes_full 1"]);
+    assert_eq!(
+        got,
+        ["caught_up", "1", "2", "3", "4", "dropped bytes_full 1"]
+    );
 }
 
 #[test]
@@ -233,20 +237,20 @@ fn a_drop_at_a_full_lane_is_reported_once() {
     let mut got = node.words();
     node.time(at(320_000));
     got.extend(node.words());
-    assert_eq!(got, ["1", "2", "3", "skipped 4..5"]);
+    assert_eq!(got, ["caught_up", "1", "2", "3", "skipped 4..5"]);
 }
 
 #[test]
 fn a_lane_that_waited_for_its_reader_rests_like_any_other() {
-    let mut node = Node::new(1, open().on_full(OnFull::Pause).queue_capacity(1));
-    // The lane releases three facts into a queue with one slot.
+    let mut node = Node::new(1, open().on_full(OnFull::Pause).queue_capacity(2));
+    // The lane releases three facts into a queue with one slot beside `CaughtUp`.
     for seq in [2, 3] {
         node.seq(at(1), 0, seq);
     }
     let first = Fact::numbered(1).sign(&*node.publisher);
     let taken = node.links[0].event(&mut node.client, at(1), 1, 3, &first);
     assert_eq!(taken, Ok(Intake::Paused));
-    assert_eq!(node.words(), ["1", "2", "3"]);
+    assert_eq!(node.words(), ["caught_up", "1", "2", "3"]);
     node.time(at(700_000));
     assert_eq!(node.client.status().lanes, 0, "ten minutes of silence");
 }

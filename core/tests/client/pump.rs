@@ -178,7 +178,9 @@ fn held_items_follow_when_the_reader_returns() {
     driver.publish(40, 10);
     assert_eq!(driver.run(1000), NOTHING);
     driver.pump.hold_items(id, false);
-    assert_eq!(driver.run(1000), numbers(40));
+    let mut words = driver.run(1000);
+    words.retain(|word| word != "caught_up");
+    assert_eq!(words, numbers(40));
 }
 
 /// Passes in more pings than the client answers before it pauses. The transport is full.

@@ -109,6 +109,7 @@ fn a_run_with_a_missing_member_ends_its_link_before_any_delivery() {
 fn links_that_pause_inside_their_runs_continue_at_the_next_member() {
     let request = open().on_full(OnFull::Pause).queue_capacity(2);
     let mut node = reader(Verification::Here, request);
+    assert_eq!(node.words(), ["caught_up"]);
     let mut inputs = [run_of(1, &batch(1..=40)), run_of(1, &batch(1..=50))];
     let (mut words, mut pauses) = (Vec::new(), 0);
     for link in (0..200).map(|turn| turn % 2) {

@@ -2,7 +2,7 @@
 
 use tidings::code::{ObjectFault, SealPolicy, UnopenedReason};
 use tidings::keyring::KeySelector;
-use tidings::{ClientLimits, Item, Misuse, Now, Sources};
+use tidings::{ClientLimits, Item, Misuse, Now, OnFull, Sources};
 
 use super::member::{Member, OPENS, PAST, PREFIX, R, join, key_id, keys, refusal, sealed, told};
 use crate::common::{
@@ -43,10 +43,20 @@ fn a_fact_in_the_clear_is_delivered_as_such_unless_seals_are_required() {
 }
 
 #[test]
-fn a_subscription_without_a_group_gets_one_no_group_notice() {
+fn a_subscription_finds_the_group_that_covers_a_fact() {
+    for on_full in [OnFull::Lag, OnFull::Pause] {
+        let mut member = Member::joining(|_| open().on_full(on_full));
+        let told = member.answer(at(0), KeySelector::Current, keys(SealPolicy::Off, &[0]));
+        assert_eq!(told, Ok(()));
+        member.seq(at(1), 1, 0);
+        assert_eq!(member.words().last().unwrap(), "1");
+    }
+}
+
+#[test]
+fn a_node_without_the_group_gets_one_no_group_notice() {
     let mut member = Member::joining(|_| open());
-    let told = member.answer(at(0), KeySelector::Current, keys(SealPolicy::Off, &[0]));
-    assert_eq!(told, Ok(()));
+    member.node.client.leave_group(at(0), member.group).unwrap();
     for _copy in 0..2 {
         member.seq(at(1), 1, 0);
     }

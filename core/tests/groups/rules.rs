@@ -24,7 +24,7 @@ fn an_unsealed_fact_is_refused_everywhere_and_leaves_no_gap() {
     member.seq(at(3), 3, 0);
     assert_eq!(member.words(), ["1", "3"], "neither missing nor waited for");
     let others = told(&items(&mut member.node.client, plain));
-    assert_eq!(others, ["unopened 1 no_group", "unopened 3 no_group"]);
+    assert_eq!(others, ["1", "3"]);
     let status = member.node.client.status();
     assert_eq!(counter(&status.counters, "clear_refused"), 2);
     let [run] = &status.refused_in_clear[..] else {

@@ -77,7 +77,7 @@ fn the_thirty_seconds_of_a_subscription_stand_still_while_its_link_is_not_read()
     let mut client = common::probing_client(config);
     let far = &mut Far::answer(&mut client, now, common::signer(101), StationRef(0));
     let request = lagging(common::realm(), common::TOPIC, Sources::Open);
-    let request = request.on_full(OnFull::Pause).queue_capacity(1);
+    let request = request.on_full(OnFull::Pause).queue_capacity(2);
     let stream = client.subscribe(now, request).expect("accepted here");
     far.accept(&mut client, now, 1);
     let fact = common::Fact::numbered(1).sign(&publisher);
@@ -87,7 +87,8 @@ fn the_thirty_seconds_of_a_subscription_stand_still_while_its_link_is_not_read()
     let request = lagging(common::realm(), "weather/a", Sources::Open);
     client.subscribe(now, request).expect("accepted here");
     common::move_to(&mut client, common::at(21_000));
-    assert_eq!(common::items(&mut client, stream).len(), 1);
+    let items = common::items(&mut client, stream);
+    assert_eq!(common::words(&items), ["caught_up", "1"]);
     let taken = far.append(&mut client, common::at(21_000), &[]);
     assert_eq!(taken, Ok(Intake::Open));
     common::move_to(&mut client, common::at(50_999));

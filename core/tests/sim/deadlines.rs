@@ -127,7 +127,7 @@ fn deadlines_stop_while_the_client_is_not_reading() {
         items.extend(rig.read(id));
         rig.run_ms(10_000);
     }
-    assert_eq!(items, ["fact 1", "fact 2", "fact 1"]);
+    assert_eq!(items, ["caught_up", "fact 1", "fact 2", "fact 1"]);
     assert_eq!(rig.state(), LinkState::Up);
 }
 

@@ -27,7 +27,7 @@ fn burst_arrives_complete(tune: Tune, publishers: u64, each: u64, read_every_ms:
         items.extend(std::iter::from_fn(|| net.at(reader).poll_item(stream)).take(64));
     }
     net.run_for(secs(1));
-    assert_eq!(notices(&items), []);
+    assert_eq!(notices(&items), [tidings::Notice::CaughtUp]);
     let mut received = facts(&items);
     // The sort is stable, so it preserves the order of each publisher.
     received.sort_by_key(|number| number / each);

@@ -99,7 +99,7 @@ fn an_overwritten_reader_is_told_exactly_how_many_it_lost() {
                 *count
             }
             // The client also reports the missing sequence numbers.
-            Notice::Skipped { .. } => 0,
+            Notice::CaughtUp | Notice::Skipped { .. } => 0,
             other => panic!("{other:?}"),
         })
         .sum();

@@ -19,6 +19,7 @@ fn a_turn_works_off_a_bounded_number_of_deadlines_and_says_when_there_are_more()
     assert_eq!(common::closed(&mut one).len(), 600);
 
     let mut node = Node::new(1, Subscribe::new(realm(), "weather/**", Sources::Open));
+    assert_eq!(node.words(), ["caught_up"]);
     for n in 0..600 {
         let topic = format!("weather/{n}");
         let second = Fact {

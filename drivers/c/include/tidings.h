@@ -271,8 +271,8 @@ enum TidingsStatus tidings_publish(struct TidingsClient *client,
 // Gets the greatest epoch in use. If a publication has raised it, store it before writing output.
 enum TidingsStatus tidings_last_epoch(struct TidingsClient *client, uint64_t *epoch);
 
-// Subscribes to the publications of the listed publishers. An empty list is refused.
-// While the queue of items is full, the backlog waits at the stations.
+// Subscribes to the publications of the listed publishers. An empty list is refused. It reads as
+// `tidings_read` does with `TIDINGS_SINCE_NOW`, but keeps no position.
 enum TidingsStatus tidings_subscribe(struct TidingsClient *client,
                                      struct TidingsNow now,
                                      const char *realm,

@@ -320,8 +320,8 @@ pub extern "C" fn tidings_last_epoch(
     })
 }
 
-/// Subscribes to the publications of the listed publishers. An empty list is refused.
-/// While the queue of items is full, the backlog waits at the stations.
+/// Subscribes to the publications of the listed publishers. An empty list is refused. It reads as
+/// `tidings_read` does with `TIDINGS_SINCE_NOW`, but keeps no position.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn tidings_subscribe(
     client: Option<&mut TidingsClient>,

@@ -27,7 +27,11 @@ async fn threads_start_when_needed_and_end_with_the_node_and_a_burst_waits_for_t
     const BURST: u64 = 6000;
     let reading = tokio::spawn(async move {
         for n in 0..BURST {
-            match facts.next().await.unwrap() {
+            let mut item = facts.next().await.unwrap();
+            if tidings_suite::help::is_caught_up(&item) {
+                item = facts.next().await.unwrap();
+            }
+            match item {
                 Item::Fact(fact) => assert_eq!(fact.decode::<u64>().unwrap(), n),
                 other => panic!("{other:?} before {n}"),
             }

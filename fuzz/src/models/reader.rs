@@ -17,7 +17,8 @@ pub struct Reader {
     pub from: Option<NodeId>,
     /// The organisation to look up. An empty name means the realm's members.
     pub source: Option<String>,
-    /// One of [`crate::input::keys::PREFIXES`].
+    /// The group that it names, as an index of [`crate::input::keys::PREFIXES`]. Without one, each
+    /// fact opens with the group that covers it.
     pub group: Option<usize>,
     pub mode: Mode,
     /// Whether it has a subscription of its own on each link, as under `OnFull::Pause`.

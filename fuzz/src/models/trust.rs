@@ -59,6 +59,8 @@ pub struct Trust {
     arrived: BTreeMap<PublicationHash, (Vec<u64>, bool)>,
     /// Publications that first arrived unsealed while sealing was required.
     banned: BTreeSet<PublicationHash>,
+    /// Publications that arrived while no joined group covered their topic.
+    uncovered: BTreeSet<PublicationHash>,
 }
 
 fn clocks(now: Now) -> Given {
@@ -82,6 +84,9 @@ impl Trust {
         known.0.push(now.mono.as_micros());
         known.1 &= at_once;
         let covering = self.covering(sent.topic);
+        if covering.is_none() {
+            self.uncovered.insert(sent.hash);
+        }
         let refused = covering.is_some_and(|group| self.requires(group));
         if first && refused && sent.seal.is_none() {
             self.banned.insert(sent.hash);
@@ -93,6 +98,18 @@ impl Trust {
         let joined = (0..PREFIXES.len()).filter(|group| self.groups[*group].joined);
         let covering = joined.filter(|group| is_under(topic, *group));
         covering.max_by_key(|group| PREFIXES[*group].len())
+    }
+
+    /// The groups with which a reader may have tried to open a publication. `None` stands for an
+    /// attempt without any.
+    fn tried(&self, reader: &Reader, sent: &Sent) -> Vec<Option<usize>> {
+        if reader.group.is_some() {
+            return vec![reader.group];
+        }
+        let was_joined = |group: &usize| self.groups[*group].joined || self.groups[*group].was_left;
+        let under = (0..PREFIXES.len()).filter(|group| is_under(sent.topic, *group));
+        let none = self.uncovered.contains(&sent.hash).then_some(None);
+        under.filter(was_joined).map(Some).chain(none).collect()
     }
 
     fn requires(&self, group: usize) -> bool {
@@ -195,7 +212,8 @@ impl Trust {
         );
         if let Some(seal) = sent.seal {
             assert!(seal.opens(), "it does not open");
-            assert_eq!(Some(seal.group), reader.group, "another group's");
+            let tried = self.tried(reader, sent);
+            assert!(tried.contains(&Some(seal.group)), "another group's");
             let given = self.groups[seal.group].given.get(&seal.period);
             let given = given.expect("its key was given");
             let over = given.is_over(clocks(now), keys::opens_until(seal.period));
@@ -228,31 +246,25 @@ impl Trust {
         if sent.iter().any(|sent| self.may_lack_policy(sent, reason)) {
             return;
         }
-        let mut seals = sent.iter().filter_map(|sent| sent.seal);
-        match (reason, reader.group) {
-            (reason, Some(group)) if self.groups[group].denied.contains(&reason) => {}
-            (UnopenedReason::NoGroup, group) => {
-                let left = group.is_none_or(|group| self.groups[group].was_left);
-                assert!(left, "its group was joined");
+        let seals = || sent.iter().filter_map(|sent| sent.seal);
+        let explains = |tried: Option<usize>| {
+            let Some(index) = tried else {
+                return reason == UnopenedReason::NoGroup;
+            };
+            let group = &self.groups[index];
+            match reason {
+                _ if group.denied.contains(&reason) => true,
+                UnopenedReason::NoGroup => group.was_left,
+                UnopenedReason::TagInvalid => seals().any(|seal| {
+                    !seal.opens() || seal.group != index || group.wrong.contains(&seal.period)
+                }),
+                _ => held.is_none_or(|held| {
+                    seals().all(|seal| group.held_key(seal.period, held).is_none())
+                }),
             }
-            (_, None) => panic!("{reason} where no group is"),
-            (UnopenedReason::TagInvalid, Some(group)) => {
-                let wrong = &self.groups[group].wrong;
-                assert!(
-                    seals.any(|seal| {
-                        !seal.opens() || seal.group != group || wrong.contains(&seal.period)
-                    }),
-                    "it opens under its key"
-                );
-            }
-            (_, Some(group)) => {
-                let Some(held) = held else { return };
-                for seal in seals {
-                    let given = self.groups[group].held_key(seal.period, held);
-                    assert!(given.is_none(), "{reason}, and its key is held");
-                }
-            }
-        }
+        };
+        let mut tried = sent.iter().flat_map(|sent| self.tried(reader, sent));
+        assert!(tried.any(explains), "no group explains {reason}");
     }
 
     /// Whether `sent` is sealed, and the reader may have lacked a key that opens it, at some time
@@ -265,7 +277,7 @@ impl Trust {
     ) -> bool {
         sent.seal.is_some_and(|seal| {
             let group = &self.groups[seal.group];
-            let is_served = reader.group == Some(seal.group) && !group.was_left;
+            let is_served = self.tried(reader, sent) == [Some(seal.group)] && !group.was_left;
             let given = held.and_then(|held| group.held_key(seal.period, held));
             let has_key = given.is_some_and(|given| given.mono_ms <= at / 1000);
             !(is_served && group.denied.is_empty() && has_key && seal.opens())

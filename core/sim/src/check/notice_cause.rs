@@ -9,7 +9,7 @@ use tidings::Notice;
 use tidings::code::DropReason;
 use tidings::inbound::lane::Mode;
 use tidings::internal::sim::MAX_UNREPORTED;
-use tidings::{Duration, Instant};
+use tidings::{Duration, Instant, OnFull};
 
 use super::{Findings, Index, Sequence, StreamSummary, describe};
 use crate::foreign::unknown;
@@ -48,6 +48,7 @@ impl Run {
     ) -> Result<(), &'static str> {
         let this = &self.subs[sub];
         let plan = &self.plan.nodes[self.nodes[self.node_of(sub)].plan];
+        let pauses = this.wanted.on_full == OnFull::Pause;
         let numbering = match notice.numbering() {
             Some(of) => self.numbering(of).ok_or("the publisher is unknown")?,
             None => (0, 0, 0),
@@ -138,14 +139,23 @@ impl Run {
                 )
             }
             Notice::Unopened { reason, .. } => self.unopened(sub, *reason),
-            Notice::CaughtUp => Err("it did not ask for history"),
+            Notice::CaughtUp => {
+                ensure(pauses, "it did not ask for history")?;
+                let same = sorted.notices.iter().filter(|(.., other)| *other == notice);
+                ensure(same.count() == 1, "it came twice")
+            }
             Notice::Outstanding { .. } => Err("no station keeps the realm"),
             Notice::Overdue { .. } | Notice::Tally { .. } | Notice::Unproven { .. } => {
                 Err("it does not ask for tallies")
             }
-            Notice::Delayed { .. } | Notice::LastRefused { .. } | Notice::SourceRefused { .. } => {
-                Err("it is not a reading subscription")
+            Notice::Delayed { .. } => {
+                ensure(pauses && this.looked_up.is_some(), "it waits for no lookup")
             }
+            Notice::SourceRefused { publisher, .. } => ensure(
+                self.has_refused(sub, *publisher, at),
+                "no lookup has refused that publisher",
+            ),
+            Notice::LastRefused { .. } => Err("it did not ask for last values"),
             Notice::SubscriptionRefused { .. }
             | Notice::Ended { .. }
             | Notice::Interrupted { .. }

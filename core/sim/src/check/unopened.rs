@@ -7,7 +7,6 @@ use tidings::code::UnopenedReason;
 
 use super::{Findings, Sequence, StreamSummary};
 use crate::foreign::unknown;
-use crate::group_keys::GroupKeys;
 use crate::plan::Op;
 use crate::run::Run;
 
@@ -46,7 +45,6 @@ impl Run {
         if !group_keys.on {
             return Err("the run has no sealed group");
         }
-        let named = GroupKeys::covers(self.plan.topics.filter(self.subs[sub].wanted.filter));
         let plan = &self.plan.nodes[self.nodes[self.node_of(sub)].plan];
         let is_outside = group_keys.outsider == Some(plan.key);
         let fails = group_keys.fails();
@@ -54,7 +52,6 @@ impl Run {
             matches!(act.op, Op::SleepNode { .. }) || matches!(act.op, Op::CrashNode { .. })
         });
         let accounted = match reason {
-            UnopenedReason::NoGroup => !named,
             UnopenedReason::NotAMember => is_outside,
             UnopenedReason::MembershipUnknown => fails,
             UnopenedReason::NoDistributor => {
@@ -71,7 +68,9 @@ impl Run {
                 fails || at_limit || self.clocks_may_differ()
             }
             UnopenedReason::PeriodExpired => self.clocks_may_differ(),
-            UnopenedReason::NotAuthorized | UnopenedReason::TagInvalid => false,
+            UnopenedReason::NoGroup
+            | UnopenedReason::NotAuthorized
+            | UnopenedReason::TagInvalid => false,
             other => unknown(&other),
         };
         match accounted {

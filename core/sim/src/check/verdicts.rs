@@ -1,7 +1,7 @@
 //! Compares deliveries and missing facts with the resolver's verdicts.
 
 use tidings::inbound::drop_report::LONGEST;
-use tidings::{Duration, Instant};
+use tidings::{Duration, Instant, NodeId};
 
 use super::Sequence;
 use crate::lookups::LookupSubject;
@@ -19,7 +19,20 @@ impl Run {
         })
     }
 
-    /// Whether the source policy had refused a publication by `by`. Such refusals cause no notice.
+    /// Whether a lookup for a subscription's source had refused a publisher by `by`.
+    pub(super) fn has_refused(&self, sub: usize, publisher: NodeId, by: Instant) -> bool {
+        let this = &self.subs[sub];
+        this.looked_up.clone().is_some_and(|source| {
+            let about = LookupSubject {
+                host: self.oracle.client_runs[this.client_run].host,
+                source,
+                publisher,
+            };
+            self.net.lookups.has_refused(&about, by)
+        })
+    }
+
+    /// Whether the source policy had refused a publication by `by`. Such refusals are no loss.
     pub(super) fn was_refused_by(&self, sub: usize, number: u32, by: Instant) -> bool {
         let client_run = &self.oracle.client_runs[self.subs[sub].client_run];
         let Some(came) = self.arrivals(sub).get(&number).filter(|came| **came <= by) else {

@@ -48,7 +48,7 @@ impl Scenario {
                 true => 0,
                 false => this.add_node(draw, &[Batches::Off]),
             };
-            this.add_reader(draw, node, Wants::Nothing, OnFull::Pause);
+            this.add_reader(draw, node, Wants::Now, OnFull::Pause);
             this.add([((0, 0), Op::StartReader(reader))]);
         }
         for _ in 0..2 + draw.below(5) {
@@ -170,6 +170,11 @@ impl Scenario {
         let (capacity, item_ms) = match on_full {
             OnFull::Pause => (draw.of(&[1, 2, 8, 64]), draw.of(&[0, 3, 30, 150])),
             _ => (1024, 0),
+        };
+        // A reader that pauses always asks for history.
+        let wants = match (wants, on_full) {
+            (Wants::Nothing, OnFull::Pause) => Wants::Now,
+            _ => wants,
         };
         let all = self.topics.count();
         self.readers.push(ReaderPlan {

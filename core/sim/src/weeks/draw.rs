@@ -251,14 +251,7 @@ impl Builder {
         let round = self.draw.below(first + 1);
         let since = self.pauses[..round].iter().sum::<u64>() + self.draw.between(0, 4 * ROUND);
         let (oldest, since) = (Wants::Oldest, Wants::Since(since));
-        let starts = [
-            Wants::Nothing,
-            Wants::Now,
-            Wants::Last,
-            oldest,
-            oldest,
-            since,
-        ];
+        let starts = [Wants::Now, Wants::Now, Wants::Last, oldest, oldest, since];
         let plan = ReaderPlan {
             node,
             filter: self.draw.of(&[0, u8::MAX, u8::MAX]).min(self.topics()),

@@ -20,8 +20,9 @@ pub struct ClientLimits {
     /// more.
     ///
     /// At the limit, a quiet lane rests early. If the limit is below its default, only the lanes of
-    /// `read` and of subscriptions to history do that. If no lane can rest, a fact that needs a new
-    /// one is `Dropped { lanes_full }`, so keep the limit well above `queue_capacity`.
+    /// subscriptions that pause when full or ask for history do that. If no lane can rest, a fact
+    /// that needs a new one is `Dropped { lanes_full }`, so keep the limit well above
+    /// `queue_capacity`.
     pub lanes: usize,
     /// Epochs in which one lane can wait for missing numbers at once. Default 64. 1 counts as 2.
     /// Each process that shares a key has its own epoch. At the limit, the epoch seen least

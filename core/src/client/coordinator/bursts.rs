@@ -17,7 +17,10 @@ impl Client {
         // A reader that withholds credit holds whole bursts for the driver's resolver too.
         let resolves = request.sources.needs_lookups()
             && (self.realm_key(request.realm).is_some() || request.withholds_credit());
-        let pulls = request.group.is_some_and(|id| self.groups.pulls_keys(id));
+        let pulls = match request.group {
+            Some(group) => self.groups.pulls_keys(group),
+            None => !request.withholds_credit() && self.groups.pulls_keys_in(&request.realm),
+        };
         let per_verdict = resolves.then_some(self.config.limits.sources.held_per_key as usize);
         per_verdict.max(pulls.then_some(QUEUED_PER_KEY))
     }

@@ -2,10 +2,9 @@
 //! decryption key or a membership lookup.
 //!
 //! The node repeats a failed request while the facts wait, and to the reader that looks like
-//! silence. A subscriber that waits without a time limit, as for `read`, passes each failure here,
-//! and gets a `Delayed` notice once the wait has reached `LASTING`, and again after each
-//! `PATIENCE`. Overlapping waits share their notices, so many blocked publishers do not flood the
-//! queue. This type never ends a wait or drops a fact.
+//! silence. A subscriber passes each failure here, and gets a `Delayed` notice once the wait has
+//! reached `LASTING`, and again after each `PATIENCE`. Overlapping waits share their notices, so
+//! many blocked publishers do not flood the queue. This type never ends a wait or drops a fact.
 
 use crate::api::notice::Notice;
 use crate::base::time::{Duration, Instant};

@@ -124,13 +124,13 @@ impl Proofs {
                 _ => Vec::new(),
             },
             shows_tallies: request.wants_conflicts,
-            began: match request.history {
+            began: match request.start() {
                 _ if request.has_saved_stations() => Some(WallMs::new(0)),
                 Some(Start::Now | Start::Last) => None,
                 Some(Start::Time(since)) => Some(since),
                 _ => Some(WallMs::new(0)),
             },
-            starts_at_time: matches!(request.history, Some(Start::Time(_))),
+            starts_at_time: matches!(request.start(), Some(Start::Time(_))),
             review: None,
             must_judge: false,
             timer: None,

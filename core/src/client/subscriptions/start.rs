@@ -35,7 +35,7 @@ enum Replay {
 impl StreamStart {
     pub(super) fn new(request: &Subscribe) -> Self {
         let stations = request.resume.iter().flat_map(|saved| saved.stations());
-        let replay = match (request.history, stations.map(|station| station.from).max()) {
+        let replay = match (request.start(), stations.map(|station| station.from).max()) {
             (Some(_), Some(from)) if from > WallMs::new(0) => Replay::At(from),
             (Some(_), Some(_)) | (Some(Start::Oldest), _) => Replay::AtFirstFact(WallMs::new(0)),
             (Some(Start::Time(time)), _) => Replay::AtFirstFact(time),

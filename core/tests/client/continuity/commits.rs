@@ -323,12 +323,13 @@ fn a_stream_that_never_drains_still_has_recent_checkpoints() {
 }
 
 #[test]
-fn a_full_stream_with_more_behind_it_is_committed_when_that_is_in_it() {
+fn a_full_stream_with_more_behind_it_commits_after_each_fact() {
     let mut node = NodeWithStations::new(1);
     let now = node.now();
     let request = open().on_full(OnFull::Pause).queue_capacity(2).committing();
     let stream = node.client.subscribe(now, request).expect("a stream");
     node.accept(0);
+    assert_eq!(node.words(stream), ["caught_up"]);
     node.event(0, 1);
     take(&mut node, stream);
     for seq in 3..=6 {
@@ -336,8 +337,8 @@ fn a_full_stream_with_more_behind_it_is_committed_when_that_is_in_it() {
     }
     node.time(1000);
     let third = take(&mut node, stream);
-    let refused = node.client.commit(stream, &third);
-    assert_eq!(refused, Err(Misuse::NotCommittable), "6 is behind 4 and 5");
+    let committed = node.client.commit(stream, &third);
+    assert!(committed.is_ok(), "although 6 is behind 4 and 5");
     let fourth = take(&mut node, stream);
     let bytes = node.client.commit(stream, &fourth);
     let kept = Positions::decode(&bytes.expect("5 and 6 wait in the stream"));

@@ -191,7 +191,7 @@ fn an_answered_probe_bounds_the_age_of_later_frames() {
 #[test]
 fn a_frame_after_a_pause_may_date_from_its_start() {
     let mut node = node();
-    let request = open().on_full(OnFull::Pause).queue_capacity(1);
+    let request = open().on_full(OnFull::Pause).queue_capacity(2);
     let stream = node.client.subscribe(at(0), request).expect("a stream");
     node.accept(0);
     let (id, object) = (node.id(0), Fact::numbered(1).sign(&signer(7)));
@@ -208,7 +208,7 @@ fn a_frame_after_a_pause_may_date_from_its_start() {
     let taken = far.frame(&mut node.client, at(5000), &progress);
     assert_eq!(taken, Ok(Intake::Paused));
     let first = items(&mut node.client, stream);
-    assert_eq!(first.len(), 1);
+    assert_eq!(crate::common::words(&first), ["caught_up", "1"]);
     node.now = 9000;
     let far = node.stations[0].far.as_mut().expect("a link");
     let taken = far.raw(&mut node.client, at(9000), &[]);

@@ -42,6 +42,10 @@ impl World {
         let reader = net.client(base_config(signer(2)).batches(reading), &[station]);
         net.run_for(secs(1));
         let stream = subscribe(&mut net, reader, open().on_full(OnFull::Pause));
+        assert_eq!(
+            crate::common::words(&net.items(reader, stream)),
+            ["caught_up"]
+        );
         Self {
             net,
             publisher,

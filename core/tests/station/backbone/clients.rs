@@ -172,7 +172,7 @@ fn assert_gap_and_then(
     let context = format!("station {station}: {:?}", words(&items));
     assert_eq!(words(&items)[0], "gap", "{context}");
     // A publisher's numbers also show what the gap has taken.
-    let is_skip = |notice: &Notice| matches!(notice, Notice::Skipped { .. });
+    let is_skip = |notice: &Notice| matches!(notice, Notice::CaughtUp | Notice::Skipped { .. });
     assert!(notices(&items)[1..].iter().all(is_skip), "{context}");
     let mut numbers = facts(&items);
     numbers.sort_unstable();

@@ -30,6 +30,9 @@ fn resending(mesh: &mut MeshNet) -> usize {
 fn subscribed(mesh: &mut MeshNet, node: usize, request: Subscribe) -> Reader {
     let reader = mesh.request(node, request);
     mesh.run(1000);
+    let first = mesh.words(reader);
+    assert!(first.is_empty() || first == ["caught_up"], "{first:?}");
+    mesh.run(100);
     reader
 }
 

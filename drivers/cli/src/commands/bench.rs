@@ -9,7 +9,7 @@ pub(super) mod args;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidings::{Item, Publish, Sources, Subscribe};
+use tidings::{Item, Notice, Publish, Sources, Subscribe};
 use tidings_common::internal::Extras;
 use tidings_tokio::{Node, StationServer, Subscription};
 use tokio::time::{Instant, interval, timeout};
@@ -225,7 +225,7 @@ impl Measurements {
                             break;
                         }
                     }
-                    Some(Item::Notice(notice)) => {
+                    Some(Item::Notice(notice)) if *notice != Notice::CaughtUp => {
                         self.notices += 1;
                         log(format_args!("notice: {}", notice.code()));
                     }

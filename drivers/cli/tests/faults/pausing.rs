@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use tidings::call::Call;
-use tidings::{Item, OnFull, Outcome, Publish, RealmId, Refusal, Sources, Subscribe};
+use tidings::{Item, Notice, OnFull, Outcome, Publish, RealmId, Refusal, Sources, Subscribe};
 use tidings_tokio::{Node, Subscription, generate_key};
 use tokio::time::{sleep, timeout};
 
@@ -48,7 +48,11 @@ async fn publish(node: &Node, numbers: Range<u64>) {
 
 async fn expect(subscription: &mut Subscription, numbers: Range<u64>) {
     for number in numbers {
-        match timeout(TIMEOUT, subscription.next()).await.unwrap() {
+        let mut item = timeout(TIMEOUT, subscription.next()).await.unwrap();
+        if matches!(&item, Some(Item::Notice(notice)) if **notice == Notice::CaughtUp) {
+            item = timeout(TIMEOUT, subscription.next()).await.unwrap();
+        }
+        match item {
             Some(Item::Fact(fact)) => assert_eq!(fact.decode::<u64>().unwrap(), number),
             other => panic!("expected {number}, got {other:?}"),
         }

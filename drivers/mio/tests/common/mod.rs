@@ -32,8 +32,13 @@ pub(crate) fn subscribe(node: &Node, request: Subscribe) -> Subscription {
     subscription
 }
 
+/// The next item other than `CaughtUp`.
+pub(crate) fn item(subscription: &mut Subscription) -> Option<Item> {
+    std::iter::from_fn(|| subscription.next(TIMEOUT)).find(|item| !is_caught_up(item))
+}
+
 pub(crate) fn fact(subscription: &mut Subscription) -> Delivery {
-    match subscription.next(TIMEOUT).expect("an item in time") {
+    match item(subscription).expect("an item in time") {
         Item::Fact(fact) => fact,
         other => panic!("a fact, not {other:?}"),
     }

@@ -60,6 +60,7 @@ fn a_station_and_a_node_share_one_loop_and_one_thread() {
                                 assert_eq!(number(&fact), heard);
                                 heard += 1;
                             }
+                            other if crate::common::is_caught_up(&other) => {}
                             other => assert!(published == FACTS, "{other:?}"),
                         }
                     }
@@ -165,7 +166,7 @@ fn a_subscription_resumes_from_its_checkpoint() {
     let again = node(2, &station.address());
     let request = open("loops/commit").resume_from(&kept).unwrap();
     let mut facts = subscribe(&again, request);
-    let Some(Item::Notice(notice)) = facts.next(crate::common::TIMEOUT) else {
+    let Some(Item::Notice(notice)) = crate::common::item(&mut facts) else {
         panic!("the end of the interruption");
     };
     assert!(matches!(*notice, Notice::Resumed { .. }), "{notice:?}");
@@ -189,7 +190,7 @@ fn the_last_handle_dropped_says_goodbye_and_a_closed_node_answers() {
     let mut facts = subscribe(&node_two, open("loops/drop"));
     node_two.abort();
     node_two.abort();
-    let Some(Item::Notice(notice)) = facts.next(crate::common::TIMEOUT) else {
+    let Some(Item::Notice(notice)) = crate::common::item(&mut facts) else {
         panic!("the stream ends");
     };
     assert!(matches!(*notice, Notice::Ended { .. }), "{notice:?}");
@@ -255,7 +256,7 @@ fn draining_delivers_all_retained_facts() {
     for n in 0..100 {
         assert_eq!(number(&fact(&mut facts)), n);
     }
-    let Some(Item::Notice(notice)) = facts.next(crate::common::TIMEOUT) else {
+    let Some(Item::Notice(notice)) = crate::common::item(&mut facts) else {
         panic!("an interruption");
     };
     assert!(matches!(*notice, Notice::Interrupted { .. }), "{notice:?}");

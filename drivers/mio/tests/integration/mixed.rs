@@ -32,10 +32,12 @@ fn meet(address: &str, runtime: &Runtime) {
     let mut next = [[0; 2]; 2];
     for _ in 0..200 {
         let theirs = runtime.block_on(async {
-            let item = tokio::time::timeout(TIMEOUT, heard_there.next()).await;
-            match item.unwrap().unwrap() {
-                Item::Fact(fact) => fact,
-                other => panic!("a fact, not {other:?}"),
+            loop {
+                let item = tokio::time::timeout(TIMEOUT, heard_there.next()).await;
+                match item.unwrap().unwrap() {
+                    Item::Fact(fact) => break fact,
+                    other => assert!(crate::common::is_caught_up(&other), "a fact, not {other:?}"),
+                }
             }
         });
         for (who, fact) in [fact(&mut heard_here), theirs].into_iter().enumerate() {

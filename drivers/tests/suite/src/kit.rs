@@ -80,6 +80,11 @@ pub fn number(fact: &Delivery) -> u64 {
     fact.decode().expect("the payload is a number")
 }
 
+/// Whether an item is the notice that every subscription gets once by default.
+pub fn is_caught_up(item: &Item) -> bool {
+    matches!(item, Item::Notice(notice) if **notice == Notice::CaughtUp)
+}
+
 /// Polls `holds` until it returns true.
 ///
 /// # Panics
@@ -186,9 +191,19 @@ impl<'a, D: Driver> Kit<'a, D> {
     }
 
     pub(crate) fn item(&self, subscription: &mut D::Subscription) -> Item {
-        self.driver
-            .next(subscription, TIMEOUT)
-            .expect("an item in time")
+        self.next(subscription, TIMEOUT).expect("an item in time")
+    }
+
+    /// The next item other than `CaughtUp`, whose place among live facts depends on timing.
+    pub(crate) fn next(
+        &self,
+        subscription: &mut D::Subscription,
+        within: Duration,
+    ) -> Option<Item> {
+        match self.driver.next(subscription, within)? {
+            item if is_caught_up(&item) => self.driver.next(subscription, within),
+            item => Some(item),
+        }
     }
 
     /// The next item, which must be a fact.
@@ -218,7 +233,7 @@ impl<'a, D: Driver> Kit<'a, D> {
 
     /// Asserts that nothing arrives for [`QUIET`].
     pub(crate) fn quiet(&self, subscription: &mut D::Subscription) {
-        let item = self.driver.next(subscription, QUIET);
+        let item = self.next(subscription, QUIET);
         assert!(item.is_none(), "nothing, not {item:?}");
     }
 }

@@ -18,7 +18,7 @@ pub mod help {
     pub use crate::any_key::AnyKey;
     #[doc(hidden)]
     pub use crate::kit::reserve_port;
-    pub use crate::kit::{TIMEOUT, id, key, number, numbered, open, realm, until};
+    pub use crate::kit::{TIMEOUT, id, is_caught_up, key, number, numbered, open, realm, until};
 }
 
 use std::fmt::Debug;

@@ -32,8 +32,8 @@ pub(super) const LAG_ADVICE: &str =
 /// forwards facts, but its position stays. The default, [`tidings::OnFull::Pause`], prevents lag.
 ///
 /// The feed reads at most `max_in_flight` facts ahead, and the subscription's own queue then fills.
-/// The subscription gives no checkpoint while received facts wait outside that full queue, so a
-/// crash during a backlog can repeat more than one interval of work.
+/// A subscription that is not ordered or does not pause gives no checkpoint while received facts
+/// wait outside that full queue, so a crash can then repeat more than one interval of work.
 #[derive(Debug)]
 pub struct Feed {
     /// `None` after the subscription has ended.

@@ -31,12 +31,14 @@ pub(crate) async fn subscribe(node: &Node, request: Subscribe) -> Subscription {
 }
 
 pub(crate) async fn fact(subscription: &mut Subscription) -> Delivery {
-    let item = tokio::time::timeout(TIMEOUT, subscription.next())
-        .await
-        .expect("an item in time");
-    match item.expect("the stream goes on") {
-        Item::Fact(fact) => fact,
-        other => panic!("a fact, not {other:?}"),
+    loop {
+        let item = tokio::time::timeout(TIMEOUT, subscription.next())
+            .await
+            .expect("an item in time");
+        match item.expect("the stream goes on") {
+            Item::Fact(fact) => return fact,
+            other => assert!(is_caught_up(&other), "a fact, not {other:?}"),
+        }
     }
 }
 

@@ -24,6 +24,7 @@ async fn next_can_be_dropped_at_any_poll_without_losing_an_item() {
             biased;
             item = facts.next() => match item {
                 Some(Item::Fact(fact)) => heard.push(number(&fact)),
+                Some(item) if crate::common::is_caught_up(&item) => {}
                 other => panic!("a fact, not {other:?}"),
             },
             () = tokio::task::yield_now() => cancelled += 1,
@@ -50,6 +51,7 @@ async fn a_dropped_pending_cancels_nothing_and_cancel_does() {
         match facts.next().await.unwrap() {
             Item::Fact(fact) if number(&fact) == 2 => break,
             Item::Fact(fact) => assert_eq!(number(&fact), 1),
+            item if crate::common::is_caught_up(&item) => {}
             // The sequence number was used, so the subscriber gets a notice.
             Item::Notice(notice) => assert!(matches!(
                 *notice,

@@ -62,6 +62,7 @@ async fn stations_that_die_in_turn_lose_nothing() {
             let item = facts.next().await.expect("the stream goes on");
             let fact = match item {
                 Item::Fact(fact) => fact,
+                item if crate::common::is_caught_up(&item) => continue,
                 Item::Notice(notice) => {
                     let expired = GapReason::Expired;
                     assert!(

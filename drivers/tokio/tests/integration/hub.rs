@@ -19,9 +19,12 @@ pub(crate) async fn soon<F: Future>(future: F) -> F::Output {
 }
 
 async fn message<T: Payload>(worker: &mut Subscription<T>) -> Message<T> {
-    match soon(worker.recv()).await {
-        Some(Event::Message(message)) => message,
-        _ => panic!("expected a message"),
+    loop {
+        match soon(worker.recv()).await {
+            Some(Event::Message(message)) => return message,
+            Some(Event::Notice(notice)) if *notice == Notice::CaughtUp => {}
+            _ => panic!("expected a message"),
+        }
     }
 }
 
@@ -123,7 +126,11 @@ async fn every_worker_sees_the_subscriptions_notices() {
     node.abort().await;
     while soon(feed.next()).await.unwrap().is_some() {}
     for worker in workers {
-        let event = worker.unwrap().try_recv().unwrap();
+        let mut worker = worker.unwrap();
+        let event = match worker.try_recv().unwrap() {
+            Event::Notice(notice) if *notice == Notice::CaughtUp => worker.try_recv().unwrap(),
+            event => event,
+        };
         assert!(matches!(event, Event::Notice(notice) if matches!(*notice, Notice::Ended { .. })));
     }
 }

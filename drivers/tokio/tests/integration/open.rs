@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use tidings_tokio::files::{create_key, epoch_file};
 use tidings_tokio::{
-    Accepted, Node, NodeError, NodeSettings, Reader, Sources, Start, StationServer, Target,
+    Accepted, Node, NodeError, NodeSettings, Notice, OnFull, Reader, RealmId, Sources, Start,
+    StationServer, Subscribe, Target,
 };
 use tokio::time::{sleep, timeout};
 
@@ -40,6 +41,46 @@ async fn send_says_whether_anybody_has_subscribed() {
     assert_eq!(node.send(TOPIC, &2).await.unwrap(), routed);
     assert_eq!(next(&mut reader).await, Some(2));
     assert!(matches!(reader.commit(), Err(NodeError::NotResuming)));
+}
+
+fn lagging() -> Subscribe {
+    let request = Subscribe::new(RealmId::of_name("demo"), TOPIC, Sources::Open);
+    request.on_full(OnFull::Lag).queue_capacity(2)
+}
+
+#[tokio::test]
+async fn read_with_keeps_the_policy_for_a_full_queue() {
+    let (_station, node) = open().await;
+    let mut reader = node.read_with(lagging()).await.unwrap();
+    let mut other = node.read(TOPIC, Sources::Open).await.unwrap();
+    for number in 0..10 {
+        node.send(TOPIC, &number).await.unwrap();
+        assert_eq!(next(&mut other).await, Some(number));
+    }
+    let first = timeout(TIMEOUT, reader.next_fact()).await.unwrap();
+    let is_lag = |notice: &Notice| matches!(notice, Notice::Lagged { .. });
+    assert!(
+        matches!(&first, Err(NodeError::PossibleLoss(notice)) if is_lag(notice)),
+        "{first:?}"
+    );
+}
+
+#[tokio::test]
+async fn a_lagging_reader_is_refused_a_position_file() {
+    let ((_station, node), folder) = (open().await, tempfile::tempdir().unwrap());
+    let read = node.read_with(lagging());
+    let error = read
+        .resume(folder.path().join("position"))
+        .await
+        .unwrap_err();
+    assert!(error.to_string().contains("OnFull::Pause"), "{error}");
+}
+
+#[tokio::test]
+async fn until_now_ends_a_reader_whose_request_lags() {
+    let (_station, node) = open().await;
+    let mut reader = node.read_with(lagging()).until_now().await.unwrap();
+    assert_eq!(next(&mut reader).await, None);
 }
 
 #[tokio::test]

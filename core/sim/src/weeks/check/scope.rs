@@ -13,7 +13,6 @@ use super::NOTICE_DELAY;
 use crate::clock::START;
 use crate::frame_log::Fact;
 use crate::world::history::{Entry, History, Publication, ReaderRun, Stored, Stream};
-use crate::world::publishers::EXPIRY;
 use crate::world::scenario::{DiskOp, Op, Scenario, Wants};
 
 /// A run that began this long after a reader's start is owed from number 1.
@@ -187,7 +186,6 @@ impl<'a> Scope<'a> {
             .take(self.run.resumes_at)
             .any(|(_, entry)| matches!(entry, Entry::Notice(Notice::CaughtUp)));
         let replay = match (self.stream.plan.wants, self.lineage) {
-            (Wants::Nothing, _) => None,
             (_, [.., previous, _]) if has_time => previous.ended.map(millis),
             (Wants::Last | Wants::Now, _) => None,
             (_, [.., previous, _]) => previous.ended.map(millis).max(first_fact),
@@ -222,7 +220,7 @@ impl<'a> Scope<'a> {
         let is_lost = made
             .stored
             .iter()
-            .all(|entry| millis(entry.at) <= self.start + TRANSIT || self.is_lost(made, entry, at));
+            .all(|entry| millis(entry.at) <= self.start + TRANSIT || self.is_lost(entry, at));
         let has_arrived = self.run.events.iter().any(|(time, fact)| {
             let signed = (fact.number as usize, fact.published_at.since(START));
             *time <= at && signed == (made.payload, millis(made.at))
@@ -230,22 +228,14 @@ impl<'a> Scope<'a> {
         is_lost && !has_arrived || self.is_dropped(sequence, seq)
     }
 
-    fn is_lost(&self, made: &Publication, entry: &Stored, at: Instant) -> bool {
+    fn is_lost(&self, entry: &Stored, at: Instant) -> bool {
         entry.is_erased && self.was_rolled_back(entry.at, at)
             || entry.removed.is_some_and(|removed| removed <= at)
-            || self.has_expired_in_absence(made, at)
     }
 
     fn was_rolled_back(&self, from: Instant, to: Instant) -> bool {
         let mut ops = self.history.ops.iter();
         ops.any(|(at, op)| matches!(op, Op::Disk(_, DiskOp::Restore)) && (from..=to).contains(at))
-    }
-
-    /// A reader that does not ask for history cannot get what has expired before it returns.
-    fn has_expired_in_absence(&self, made: &Publication, at: Instant) -> bool {
-        let expiry = made.at.saturating_add(EXPIRY - NOTICE_DELAY);
-        self.stream.plan.wants == Wants::Nothing
-            && self.acceptances().any(|time| (expiry..=at).contains(&time))
     }
 
     /// Whether the log has lost entries, or one that the reader wants has expired.
@@ -255,7 +245,7 @@ impl<'a> Scope<'a> {
             entries.any(|entry| {
                 // The station cannot tell the topic of an entry that it no longer has.
                 let is_gone = entry.is_erased || entry.removed.is_some();
-                (is_gone || self.matches(made)) && self.is_lost(made, entry, at)
+                (is_gone || self.matches(made)) && self.is_lost(entry, at)
             })
         }) || self.was_rolled_back(Instant::ORIGIN, at)
     }
@@ -270,7 +260,7 @@ impl<'a> Scope<'a> {
                 let window = from.since(START) - TRANSIT..=to.since(START) + TRANSIT;
                 matches!(notice, Notice::Gap { .. }) && window.contains(&millis(entry.at))
             };
-            self.is_lost(made, entry, end) && self.notices().any(covers)
+            self.is_lost(entry, end) && self.notices().any(covers)
         })
     }
 

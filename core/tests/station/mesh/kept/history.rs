@@ -295,3 +295,38 @@ fn the_later_of_two_overlapping_runs_of_a_key_has_the_last_value() {
     assert_eq!(store(&mut mesh, 0).len(), 34);
     assert_eq!(replay(&mut mesh, &[0], Start::Last), ["1", "caught_up"]);
 }
+
+#[test]
+fn a_plain_subscription_resumes_a_position_after_an_hour() {
+    let mut mesh = kept();
+    let request = || Subscribe::new(realm(), TOPIC, Sources::Open);
+    let publisher = mesh.node(&[0]);
+    let first = reader(&mut mesh, &[0], request().committing());
+    mesh.items(first);
+    let position = mesh.client(first.0).checkpoint(first.1).unwrap();
+    mesh.cut(first.0, 0);
+    mesh.publish(publisher, 10);
+    mesh.run(60 * MINUTE);
+    let second = reader(&mut mesh, &[0], request().resume_from(&position).unwrap());
+    let expected = with(&["resumed"], 1..=10, &["caught_up"]);
+    assert_eq!(read_all(&mut mesh, second), expected);
+}
+
+#[test]
+fn a_plain_subscription_gets_what_was_kept_during_an_hour_without_a_link() {
+    let mut mesh = kept();
+    let publisher = mesh.node(&[0]);
+    let reader = reader(
+        &mut mesh,
+        &[0],
+        Subscribe::new(realm(), TOPIC, Sources::Open),
+    );
+    mesh.items(reader);
+    mesh.cut(reader.0, 0);
+    mesh.publish(publisher, 10);
+    mesh.run(60 * MINUTE);
+    mesh.heal();
+    mesh.run(MINUTE);
+    let expected = with(&["interrupted", "resumed"], 1..=10, &[]);
+    assert_eq!(read_all(&mut mesh, reader), expected);
+}

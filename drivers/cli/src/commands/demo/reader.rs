@@ -65,7 +65,7 @@ fn lock<T>(record: &Mutex<T>) -> MutexGuard<'_, T> {
 mod tests {
     use std::time::Duration;
 
-    use tidings::{Publish, RealmId, Sources, Subscribe};
+    use tidings::{OnFull, Publish, RealmId, Sources, Subscribe};
 
     use super::super::faults;
     use super::*;
@@ -79,7 +79,7 @@ mod tests {
         let node = Node::builder(key()).station(&station.address()).unwrap();
         let (node, realm) = (node.start().unwrap(), RealmId::of_name("demo"));
         let request = Subscribe::new(realm, "demo/a", Sources::Open);
-        let mut subscription = node.subscribe(request).unwrap();
+        let mut subscription = node.subscribe(request.on_full(OnFull::Lag)).unwrap();
         subscription.wait_accepted(1, limit).await.unwrap();
         let fact = Publish::new(realm, "demo/a", "text").unwrap();
         node.publish(fact).await.unwrap().accepted().unwrap();

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use tidings::Item;
+use tidings::{Item, Notice};
 
 use crate::{Result, TIMEOUT};
 
@@ -45,7 +45,10 @@ pub(crate) fn read(count: usize, mut next: impl FnMut(Duration) -> Option<Item>)
         other => format!("{other:?}"),
     };
     (0..=count)
-        .map_while(|at| next(wait(at)))
+        .map_while(|at| match next(wait(at))? {
+            Item::Notice(notice) if *notice == Notice::CaughtUp => next(wait(at)),
+            item => Some(item),
+        })
         .map(describe)
         .collect()
 }

@@ -151,9 +151,10 @@ fn main() -> Result {
     )?;
 
     if let Some(mut c) = c {
-        c.wait_for(total, "{")?;
+        c.wait_for(total, r#"{"seq":"#)?;
         c.finish()?;
         let items = c.lines.iter().filter(|line| line.starts_with('{'));
+        let items = items.filter(|line| !line.starts_with(r#"{"notice":"caught_up""#));
         let entries = items.map(|line| ledger::from_json(line).unwrap_or_else(|| line.clone()));
         ledger::check("C", &Vec::from_iter(entries), &topics, facts)?;
     }

@@ -64,7 +64,8 @@ pub enum NodeError {
     /// The outbox or its disk is full, so the fact was not stored. The outbox still drains.
     #[cfg(feature = "files")]
     OutboxFull(crate::files::FileError),
-    /// The reader has no position, because neither `resume` nor `resume_from` was called.
+    /// The reader has no position, because neither `resume` nor `resume_from` was called, or
+    /// because it is not ordered or does not pause when full.
     NotResuming,
     /// Publications may be missing, as the notice explains. The program may read on.
     PossibleLoss(Box<Notice>),
@@ -197,7 +198,7 @@ impl fmt::Display for NodeError {
             Self::NoPresence(obstacle) => obstacle.fmt(f),
             Self::NotAccepted(error) => error.fmt(f),
             Self::NotResuming => f.write_str(
-                "the reader keeps no position; start it with `resume` or `resume_from`, in ordered mode",
+                "the reader keeps no position; start it with `resume` or `resume_from`, in ordered mode and with `OnFull::Pause`",
             ),
             Self::PossibleLoss(notice) => {
                 let advice = notice.code().explain().advice;

@@ -95,8 +95,8 @@ impl<'a> Handlers<'a> {
 }
 
 fn log(notice: &Notice) {
-    // The caller gets the reason for the end as a return value.
-    if matches!(notice, Notice::Ended { .. }) {
+    // Every stream catches up, and the caller gets the reason for the end as a return value.
+    if matches!(notice, Notice::CaughtUp | Notice::Ended { .. }) {
         tracing::info!(target: "tidings", "{notice}");
     } else if tracing::dispatcher::get_default(Dispatch::is::<NoSubscriber>) {
         writeln!(io::stderr(), "tidings: unhandled notice: {notice}").ok();
@@ -184,6 +184,13 @@ pub(crate) mod tests {
             .on_notice(|notice| others.push(notice.clone())));
         assert_eq!(others, notices[1..]);
         assert!(matches!(&lines[..], [line] if line.contains("handler panicked")));
+    }
+
+    #[test]
+    fn catching_up_is_no_unhandled_notice() {
+        let caught_up = Item::Notice(Notice::CaughtUp.into());
+        let lines = logged(|| _ = Handlers::new(drop).handle(caught_up));
+        assert!(matches!(&lines[..], [line] if !line.contains("unhandled")));
     }
 
     #[test]

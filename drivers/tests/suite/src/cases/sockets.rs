@@ -75,7 +75,7 @@ pub fn a_blocked_write_does_not_stop_reading<D: Driver>(driver: &D) {
         assert_eq!(heard(kit.item(&mut facts)), n);
     }
     let mut next = 0;
-    while let Some(item) = driver.next(&mut own, QUIET) {
+    while let Some(item) = kit.next(&mut own, QUIET) {
         assert_eq!(heard(item), next);
         next += 1;
     }

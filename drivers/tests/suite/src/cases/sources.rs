@@ -9,7 +9,7 @@ use std::sync::mpsc;
 
 use tidings::SourceAnswer;
 use tidings::code::DropReason;
-use tidings::{NodeId, Notice, RealmId, Source, Sources, Subscribe};
+use tidings::{NodeId, Notice, OnFull, RealmId, Source, Sources, Subscribe};
 use tidings_common::{NoResolver, Reply, Resolver, StaticResolver};
 
 use crate::Driver;
@@ -85,12 +85,13 @@ pub fn whoever_is_slow_to_answer_holds_up_nobody_else<D: Driver>(driver: &D) {
     }
 }
 
-/// Without a resolver, publications that need a lookup are dropped with a notice.
+/// Without a resolver, a lagging subscription drops what needs a lookup, with a notice.
 pub fn who_cannot_be_looked_up_is_not_heard<D: Driver>(driver: &D) {
     let kit = Kit::new(driver);
     let station = kit.station(1);
     let reader = kit.answered_node(2, &[&station], NoResolver);
-    let mut facts = kit.subscribe(&reader, from("who/one", Sources::Members), 1);
+    let request = from("who/one", Sources::Members).on_full(OnFull::Lag);
+    let mut facts = kit.subscribe(&reader, request, 1);
     let writer = kit.node(3, &[&station]);
     kit.routed(&writer, numbered("who/one", 0));
     match kit.notice(&mut facts) {

@@ -82,7 +82,7 @@ pub(crate) fn rest<D: Driver>(
     facts: &mut D::Subscription,
 ) -> (Vec<u64>, Vec<Notice>) {
     let (mut heard, mut notices) = (Vec::new(), Vec::new());
-    while let Some(item) = kit.driver.next(facts, crate::kit::QUIET) {
+    while let Some(item) = kit.next(facts, crate::kit::QUIET) {
         match item {
             Item::Fact(fact) => heard.push(number(&fact)),
             Item::Notice(notice) => notices.push(*notice),

@@ -66,7 +66,7 @@ pub fn idle_paused_lonely_and_closed_nodes_cost_no_time<D: ExtendedDriver>(drive
         assert_eq!(number(&kit.fact(&mut full)), n);
     }
     // A driver resumes reading a paused link when a reader finds its queue empty.
-    let item = driver.next(&mut paused, Duration::from_millis(10));
+    let item = kit.next(&mut paused, Duration::from_millis(10));
     assert!(item.is_none(), "nothing, not {item:?}");
     until("the link runs again", || creditless.has_pong());
 }
