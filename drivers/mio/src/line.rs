@@ -99,7 +99,7 @@ impl Chores {
         });
     }
 
-    /// The lower level has no log.
+    /// Without the feature `files`, a node has no log.
     #[cfg(not(feature = "files"))]
     #[expect(clippy::unused_self, reason = "it has the signature of the other")]
     fn warn(&self, _: &Shared<Client>, _: Warning) {}

@@ -5,7 +5,7 @@ use tidings::{Group, GroupId, GroupStatus, Misuse, Refused};
 
 use crate::Node;
 
-/// # Lower level: sealed groups
+/// # Sealed groups
 impl Node {
     /// Joins a group for use with `Publish::group` and `Subscribe::group`. The node requests its
     /// keys now and at each rotation. It no longer publishes unsealed under the group's prefix.

@@ -7,7 +7,7 @@ use tidings::{Outcome, Publish, PublisherId, Refusal, Refused};
 
 use crate::{Node, Pending};
 
-/// # Lower level: publishers with their own lifetime
+/// # Publishers with their own lifetime
 impl Node {
     /// Opens a publisher. With `announce`, the node publishes `pubsub.publish_started_v1` before
     /// its first publication and `pubsub.publish_completed_v1` when it ends.

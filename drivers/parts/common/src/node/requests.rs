@@ -1,5 +1,5 @@
-//! The parts of a node's lower-level calls that the drivers share. The *lower level* is the API,
-//! such as `publish` and `subscribe`, that leaves each outcome and notice to the caller.
+//! The shared parts of the drivers' calls that leave each outcome and notice to the caller, such as
+//! `publish` and `subscribe`.
 //!
 //! They cover serving a procedure, finding and storing membership records, publishing, and reading
 //! a subscription. None of them waits for the network: the driver polls them under its lock, and
