@@ -192,7 +192,7 @@ impl State {
                     let count = orders.write(station, bytes);
                     self.endpoint.wrote(now, station, count);
                 }
-                // Readers hold their items, so only those of a closed reader come here.
+                // Readers pull their items after each turn, so they need no `Ready`.
                 _ => {}
             }
         };

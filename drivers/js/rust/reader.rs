@@ -2,10 +2,11 @@
 //! notices, and commits its read position. `tidings_common::node` has the shared rules, and
 //! `src/position.ts` stores the positions.
 //!
-//! TypeScript calls `take` until it returns an item. Items stay in the core's queue until then, and
-//! errors are those of the other drivers, with one exception. If a station refuses a node that
-//! renews its invitations, the reader asks for a new one, and withholds the error meanwhile. A
-//! program that reads only facts sees it only if the refusal still stands when that wait ends.
+//! TypeScript calls `take` until it returns an item. The endpoint holds the reader, so items stay
+//! in the core's queue until `take` pulls them. Errors are those of the other drivers, with one
+//! exception. If a station refuses a node that renews its invitations, the reader asks for a new
+//! one, and withholds the error meanwhile. A program that reads only facts sees it only if the
+//! refusal still stands when that wait ends.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -127,10 +128,13 @@ impl Reader {
         loop {
             let next = match self.withheld.take_if(|_| !self.node.holds_calls()) {
                 Some(refusal) => Some(refusal),
-                None => match self.node.lock_client(|client| self.reading.poll(client)) {
-                    Some(next) => next?,
-                    None => return Ok(JsValue::UNDEFINED),
-                },
+                None => {
+                    let pulled = self.reading.poll(&mut self.node.lock().endpoint);
+                    match pulled {
+                        Some(next) => next?,
+                        None => return Ok(JsValue::UNDEFINED),
+                    }
+                }
             };
             if next.as_ref().is_some_and(refuses_membership) {
                 match self.handle_refusal() {

@@ -13,8 +13,8 @@
 
 use std::task::Poll;
 
-use tidings::reader::{ReadError, Reader};
-use tidings::{Client, Delivery, Item, Notice, SubscriptionId};
+use tidings::reader::{ItemSource, ReadError, Reader};
+use tidings::{Delivery, Item, Notice, SubscriptionId};
 
 use super::position::PositionSaver;
 use super::{Driver, Log, Subject};
@@ -41,8 +41,8 @@ impl Reading {
 
     /// Takes the next item or the end, under the driver's lock. Returns `None` if it must wait.
     #[inline]
-    pub fn poll(&mut self, client: &mut Client) -> Option<Result<Option<Item>, NodeError>> {
-        match self.rules.poll(client) {
+    pub fn poll(&mut self, node: &mut impl ItemSource) -> Option<Result<Option<Item>, NodeError>> {
+        match self.rules.poll(node) {
             Poll::Ready(next) => Some(next.map_err(node_error)),
             Poll::Pending => None,
         }
