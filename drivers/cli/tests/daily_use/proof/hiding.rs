@@ -243,10 +243,13 @@ async fn each_deletion_from_a_backbone_fails_a_replay() {
     for number in 1..=info.state.last_sequence {
         log.push(stream.get_raw_message(number).await.unwrap());
     }
+    let has = |payload: &[u8], text: &[u8]| payload.windows(text.len()).any(|it| it == text);
+    // A heartbeat must not pass for the last fact of a run.
+    log.retain(|it| has(&it.payload, b"demo/"));
     for (deletion, cause) in LOSSES {
         jetstream.delete_stream(log_stream()).await.unwrap();
         jetstream.create_stream(info.config.clone()).await.unwrap();
-        for message in deletion.apply(&log, |it| it.payload.windows(7).any(|it| it == b"_tally/")) {
+        for message in deletion.apply(&log, |it| has(&it.payload, b"_tally/")) {
             let sent = jetstream.publish(message.subject, message.payload).await;
             sent.unwrap().await.unwrap();
         }
