@@ -238,7 +238,7 @@ fn closing_ends_every_link_and_stream_at_once() {
 #[test]
 fn lookups_are_declined_unless_the_driver_takes_them() {
     let ask = |pump: fn(Pump) -> Pump| {
-        let mut driver = Driver::new(common::client(config(1)), 0);
+        let mut driver = Driver::new(common::client(config(1).unsealed(TOPIC)), 0);
         driver.pump = pump(driver.pump);
         let (client, group) = (driver.pump.client_mut(), Group::new(realm(), "weather/x"));
         client.join_group(at(0), group).unwrap();
