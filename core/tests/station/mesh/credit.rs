@@ -201,7 +201,8 @@ fn a_resumed_subscription_gets_what_its_node_has_seen_before() {
     let saved = mesh.client(node).checkpoint(first.1).unwrap();
     mesh.publish(publisher, 3);
     assert_eq!(mesh.words(bystander), numbers(1..=3));
-    let second = subscribed(&mut mesh, node, open().resume_from(&saved).unwrap());
+    let second = mesh.request(node, open().resume_from(&saved).unwrap());
+    mesh.run(1000);
     assert_eq!(mesh.words(second), ["resumed", "1", "2", "3"]);
     assert_eq!(mesh.words(bystander), NOTHING);
 }
@@ -393,6 +394,6 @@ fn a_station_that_ignores_credit_pauses_its_link() {
     assert_eq!(taken.count(), 4);
     assert_eq!(
         crate::common::words(&crate::common::items(&mut client, reader)),
-        numbers(1..=5)
+        ["caught_up", "1", "2", "3", "4", "5"]
     );
 }

@@ -108,7 +108,7 @@ async fn open_documented_stream(description: &str, prefix: &[u8]) {
         let mut entry = [prefix, b"TIDINGS\x01a writer", &number.to_be_bytes()].concat();
         for line in lines {
             publish(&signer, "demo/a", line);
-            let Some(Item::Fact(fact)) = reader.next().await else {
+            let Some(Item::Fact(fact)) = super::nodes::next(&mut reader).await else {
                 panic!("a fact is expected")
             };
             entry.extend((fact.bytes().len() as u32).to_be_bytes());

@@ -274,7 +274,10 @@ async fn a_long_publication_on_a_slow_connection_is_stored_once() {
         .publish(large(900_000))
         .await
         .unwrap();
-    assert!(matches!(reader.next().await, Some(Item::Fact(_))));
+    assert!(matches!(
+        super::nodes::next(&mut reader).await,
+        Some(Item::Fact(_))
+    ));
     publish(&connect(&station).await, 0..1).await;
     let stream = nats.jetstream().await.get_stream(log_stream()).await;
     let stored = stream.unwrap().cached_info().state.bytes;

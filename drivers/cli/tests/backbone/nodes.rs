@@ -51,7 +51,16 @@ pub(crate) async fn publish(node: &Node, numbers: Range<u64>) {
     }
 }
 
-/// Reads up to the word `last`. A fact appears as its number, and a notice as its code.
+/// The next item other than `CaughtUp`.
+pub(crate) async fn next(subscription: &mut Subscription) -> Option<Item> {
+    match subscription.next().await? {
+        Item::Notice(notice) if *notice == tidings::Notice::CaughtUp => subscription.next().await,
+        item => Some(item),
+    }
+}
+
+/// Reads up to the word `last`. A fact appears as its number, and a notice as its code. `CaughtUp`
+/// appears only if it is that word.
 pub(crate) async fn read_until(subscription: &mut Subscription, last: &str) -> String {
     let mut words = Vec::new();
     while words.last().is_none_or(|word| word != last) {
@@ -61,6 +70,7 @@ pub(crate) async fn read_until(subscription: &mut Subscription, last: &str) -> S
             other => panic!("{other:?} after {words:?}"),
         });
     }
+    words.retain(|word| word != "caught_up" || word == last);
     words.join(" ")
 }
 

@@ -67,7 +67,9 @@ async fn a_call_reaches_its_target_and_no_wildcard() {
     });
     assert_eq!(caller.call(&call).await.unwrap(), b"HELLO");
     publish(&caller, 0..1).await;
-    assert!(matches!(bystander.next().await, Some(Item::Fact(fact)) if fact.topic() == "demo/a"));
+    assert!(
+        matches!(super::nodes::next(&mut bystander).await, Some(Item::Fact(fact)) if fact.topic() == "demo/a")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -159,7 +159,7 @@ async fn the_stored_facts_of_two_publishers_follow_a_gap() {
         assert_eq!(read_until(&mut reader, "gap").await, "gap");
         let mut numbers = Vec::new();
         for _ in 20..40 {
-            match timeout(TIMEOUT, reader.next()).await {
+            match timeout(TIMEOUT, super::nodes::next(&mut reader)).await {
                 Ok(Some(Item::Fact(fact))) => numbers.push(fact.decode::<u64>().unwrap()),
                 other => panic!("{other:?} after {numbers:?}"),
             }
@@ -200,7 +200,7 @@ async fn junk_is_reported_and_never_delivered() {
         connect(&station).await,
     );
     publish(&publisher, 0..1).await;
-    let Some(Item::Fact(fact)) = reader.next().await else {
+    let Some(Item::Fact(fact)) = super::nodes::next(&mut reader).await else {
         panic!("a fact is expected")
     };
     let length = (fact.bytes().len() as u32).to_be_bytes();

@@ -218,7 +218,8 @@ async fn a_fact_crosses_two_topics_and_its_publication_moves_the_position() {
     let after = status(&mut routes, "routes.in", |route| route.forwarded == 1).await;
     assert_ne!(after.checkpoint, before.checkpoint);
     router.abort().await;
-    let out = status(&mut routes, "routes.out", |route| route.notices == 1).await;
+    // `CaughtUp` comes first.
+    let out = status(&mut routes, "routes.out", |route| route.notices == 2).await;
     assert!(matches!(*out.last_notice.unwrap(), Notice::Ended { .. }));
 }
 

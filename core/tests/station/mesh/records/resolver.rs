@@ -140,9 +140,7 @@ fn a_paused_reader_delays_no_lookup() {
     mesh.run(20_000);
     assert_eq!(mesh.count(0, "record_lookups"), 1);
     assert_eq!(mesh.words(reader), ["1"]);
-    assert_eq!(mesh.words(slow), ["caught_up"]);
-    mesh.run(1000);
-    assert_eq!(mesh.words(slow), ["1"]);
+    assert_eq!(mesh.words(slow), ["caught_up", "1"]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::sync::mpsc;
 
 use tidings::SourceAnswer;
 use tidings::code::DropReason;
-use tidings::{NodeId, Notice, OnFull, RealmId, Source, Sources, Subscribe};
+use tidings::{Item, NodeId, Notice, OnFull, RealmId, Source, Sources, Subscribe};
 use tidings_common::{NoResolver, Reply, Resolver, StaticResolver};
 
 use crate::Driver;
@@ -37,10 +37,25 @@ pub fn who_is_looked_up_is_heard_if_its_source_admits_it<D: Driver>(driver: &D) 
         kit.routed(&intruder, numbered("who/two", n));
         kit.routed(&delegate, numbered("who/three", n));
     }
-    kit.numbers(&mut of_members, 0, 3);
-    kit.numbers(&mut of_acme, 0, 3);
-    kit.quiet(&mut of_members);
-    kit.quiet(&mut of_acme);
+    for (facts, others) in [(&mut of_members, [4, 5]), (&mut of_acme, [3, 5])] {
+        let (mut heard, mut refused) = (0, Vec::new());
+        for _ in 0..5 {
+            match kit.item(facts) {
+                Item::Fact(fact) => {
+                    assert_eq!((crate::kit::number(&fact), fact.late()), (heard, false));
+                    heard += 1;
+                }
+                Item::Notice(notice) => match *notice {
+                    Notice::SourceRefused { publisher, .. } => refused.push(publisher),
+                    other => panic!("a refused source, not {other:?}"),
+                },
+                other => panic!("a fact or a notice, not {other:?}"),
+            }
+        }
+        assert_eq!(heard, 3);
+        assert!(others.iter().all(|part| refused.contains(&id(*part))));
+        kit.quiet(facts);
+    }
 }
 
 /// A resolver that blocks until the test releases it.
