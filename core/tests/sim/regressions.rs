@@ -559,19 +559,6 @@ fn an_interruption_starts_no_earlier_than_its_subscription() {
     passes_through(Options::default(), 43048, &[6, 11, 15, 21], &steps);
 }
 
-/// The `progress` reaches back to before the replay began, and must not hide the replay's end.
-#[test]
-fn an_interruption_after_a_replay_starts_where_the_station_resumed() {
-    let steps = [
-        "n0-s0 < subscribed 2 at 33, Resumed",
-        "n0-s0 < progress 2: 25, behind 10207 ms",
-        "n0-s0 < event 2: * at 33",
-        "!n0-s0 < progress",
-        "q0 interrupted from 314.127 ",
-    ];
-    passes_through(Options::default(), 80816, &[2, 3, 4, 5, 6, 7, 11], &steps);
-}
-
 #[test]
 fn a_parked_publication_is_admitted_between_the_ends_of_two_links() {
     let steps = [

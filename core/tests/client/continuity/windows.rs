@@ -120,6 +120,27 @@ impl Slow {
 }
 
 /// The delay of the station's frames keeps growing.
+/// The `progress` reaches back to before the replay began, and must not hide the replay's end.
+#[test]
+fn an_interruption_after_a_replay_starts_where_the_station_resumed() {
+    let mut node = node();
+    let stream = node.subscribed();
+    node.down(0, CloseReason::Io);
+    node.time(14_000);
+    node.up(0);
+    let resumed_at = node.now;
+    node.resumed(0, 2);
+    node.event_at(0, 1, 1);
+    node.time(resumed_at + 3000);
+    node.stations[0].offset = 1;
+    node.progress(0, 10_000);
+    node.event_at(0, 2, 2);
+    node.down(0, CloseReason::Io);
+    let interrupted = format!("interrupted {resumed_at} io");
+    let words = ["interrupted 0 io", "resumed 2", "1", "2", &interrupted];
+    assert_eq!(node.words(stream), words);
+}
+
 #[test]
 fn an_unanswered_probe_does_not_move_the_window() {
     let slow = || {

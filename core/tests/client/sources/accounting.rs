@@ -178,14 +178,17 @@ fn refused_facts_are_not_skipped_because_a_later_one_was_dropped() {
     let mut reader = with_known_publisher();
     send(&mut reader, 1000, 2..=5);
     resolve(&mut reader, 1000, refused());
-    assert_eq!(reader.later(LATER + 9000), ["dropped hold_full 1"]);
+    assert_eq!(
+        reader.later(LATER + 9000),
+        ["source_refused", "dropped hold_full 1"]
+    );
 }
 
 #[test]
 fn refused_facts_are_not_skipped_but_a_lost_one_between_them_is() {
     for (arrive, expected) in [
-        (&[1, 2, 3][..], &["4"][..]),
-        (&[1, 3], &["skipped 2..2", "4"]),
+        (&[1, 2, 3][..], &["source_refused", "4"][..]),
+        (&[1, 3], &["source_refused", "skipped 2..2", "4"]),
     ] {
         let mut reader = LookupNode::new();
         send(&mut reader, 0, arrive.iter().copied());
@@ -204,7 +207,7 @@ fn facts_that_are_refused_between_two_admissions_are_skipped() {
     send(&mut reader, 1000, [3, 4]);
     resolve(&mut reader, 1000, refused());
     send(&mut reader, 2000, [5]);
-    assert_eq!(reader.later(LATER + 11_000), ["1", "2"]);
+    assert_eq!(reader.later(LATER + 11_000), ["1", "2", "source_refused"]);
     send(&mut reader, 11_000, [6]);
     resolve(&mut reader, 11_000, admitted());
     assert_eq!(reader.later(LATER + 13_000), ["skipped 3..5", "6"]);
@@ -217,7 +220,7 @@ fn a_refusal_before_the_join_point_opens_no_gap() {
     let ask = reader.one();
     reader.told(1, ask, refused());
     reader.admit(11_000, 9);
-    assert_eq!(reader.later(13_000), ["9"]);
+    assert_eq!(reader.later(13_000), ["source_refused", "9"]);
 }
 
 #[test]
@@ -230,5 +233,8 @@ fn a_forgery_cannot_hide_a_gap() {
     reader.node.object(at(LATER + 2), 0, &forged);
     send(&mut reader, 11_000, [3]);
     resolve(&mut reader, 11_000, admitted());
-    assert_eq!(reader.later(LATER + 13_000), ["skipped 2..2", "3"]);
+    assert_eq!(
+        reader.later(LATER + 13_000),
+        ["source_refused", "skipped 2..2", "3"]
+    );
 }

@@ -94,7 +94,7 @@ fn a_fact_refused_after_its_lookup_is_remembered() {
 fn a_lane_passes_a_dropped_fact_and_reports_a_refused_one_as_skipped() {
     for (answer, at_once, later) in [
         (SourceAnswer::Unknown, &["3"][..], &[][..]),
-        (refused(), &[], &["skipped 2..2", "3"]),
+        (refused(), &["source_refused"], &["skipped 2..2", "3"]),
     ] {
         let mut reader = LookupNode::new();
         reader.fact(0, 1);
@@ -267,7 +267,7 @@ fn an_anycast_waits_for_the_one_reader_it_is_for() {
     let open = reader.subscribe(lagging(realm(), TOPIC, Sources::Open));
     reader.node.fact(at(2), 0, one(2));
     assert_eq!(reader.words_of(open), ["2"], "not the one that refuses it");
-    assert!(reader.words().is_empty());
+    assert_eq!(reader.words(), ["source_refused"]);
 }
 
 #[test]
@@ -410,6 +410,6 @@ fn a_fact_stays_remembered_when_it_evicts_another_stream() {
     );
     reader.node.object(at(2), 0, &waits);
     assert_eq!(reader.node.faults(ObjectFault::Duplicate), 1);
-    assert_eq!(reader.later(20_000), ["1"]);
+    assert_eq!(reader.later(20_000), ["source_refused", "1"]);
     assert_eq!(used(&reader), 0);
 }

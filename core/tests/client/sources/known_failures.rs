@@ -10,7 +10,10 @@ use crate::common::{Fact, at, id_of, signer};
 /// requested again. The old verdict then has no effect.
 #[test]
 fn a_fact_from_before_its_publishers_record_was_renewed_is_asked_about_and_not_lost() {
-    for (answer, words) in [(admitted(), ["1", "2"].as_slice()), (refused(), &["1"])] {
+    for (answer, words) in [
+        (admitted(), ["1", "2"]),
+        (refused(), ["1", "source_refused"]),
+    ] {
         let mut reader = LookupNode::new();
         reader.fact(0, 1);
         let ask = reader.one();
@@ -77,7 +80,10 @@ fn a_publisher_that_is_revoked_is_out_no_later_than_its_verdict() {
             millis < 300_000 || words.is_empty(),
             "at {millis}: {words:?}"
         );
-        delivered += words.len();
+        delivered += words
+            .iter()
+            .filter(|word| *word != "source_refused")
+            .count();
     }
     assert_eq!(delivered, 28, "refreshed at 270 s, with the fact of then");
     // If every refresh fails, the verdict still expires at 300 seconds.

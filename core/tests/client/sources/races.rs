@@ -44,7 +44,7 @@ fn an_answer_just_in_time_refuses_both_in_every_order() {
     for order in ORDERS {
         let mut reader = LookupNode::new();
         assert_eq!(play(&mut reader, order, 4999, false), Ok(()), "{order:?}");
-        assert_eq!(reader.later(9000), [""; 0], "{order:?}");
+        assert_eq!(reader.later(9000), ["source_refused"], "{order:?}");
         assert_eq!(refusals(&reader), 2, "{order:?}");
     }
 }

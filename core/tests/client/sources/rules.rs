@@ -62,7 +62,8 @@ fn nodes_and_open_look_nobody_up_members_and_organisations_do() {
         (vec!["1".into()], vec![])
     );
     reader.told(1, asked[0].ask, refused());
-    assert!(reader.words().is_empty() && reader.words_of(unlisted).is_empty());
+    assert_eq!(reader.words(), ["source_refused"]);
+    assert!(reader.words_of(unlisted).is_empty());
     assert_eq!(reader.refusals(SourceRefusal::NotListed), 1);
     assert_eq!(reader.refusals(SourceRefusal::NotFound), 1);
 }
@@ -83,7 +84,7 @@ fn the_verified_publisher_is_judged_before_order_and_delivery() {
     reader.fact(0, 5);
     let ask = reader.one();
     reader.told(1, ask, refused());
-    assert_eq!(reader.later(1000), [""; 0]);
+    assert_eq!(reader.later(1000), ["source_refused"]);
     assert_eq!(reader.node.client.status().lanes, 0);
     assert_eq!(reader.node.faults(ObjectFault::SourceRefused), 1);
 }
@@ -107,7 +108,7 @@ fn a_verdict_is_shared_by_the_subscriptions_with_that_realm_and_source() {
     reader.told(1, asked[1].ask, admitted());
     reader.told(1, asked[2].ask, refused());
     assert_eq!(reader.words_of(acme), ["1"]);
-    assert!(reader.words_of(other).is_empty());
+    assert_eq!(reader.words_of(other), ["source_refused"]);
     // A later subscription reuses the verdict.
     let late = reader.subscribe(members());
     reader.fact(2, 2);
@@ -162,7 +163,7 @@ fn a_verdict_ends_with_its_time_or_with_its_record_whichever_is_first() {
     reader.fact(7000, 3);
     assert_eq!(reader.words(), [""; 0], "it waits");
     reader.told(7001, refresh, refused());
-    assert_eq!(reader.later(9000), [""; 0]);
+    assert_eq!(reader.later(9000), ["source_refused"]);
     // The cache entry expires by either clock.
     let ends = [
         at(300_000),
@@ -200,7 +201,7 @@ fn a_verdict_near_its_end_is_refreshed_behind_the_fact() {
     // A refusal replaces the verdict at once.
     reader.told(276_001, ask, refused());
     reader.fact(276_002, 7);
-    assert_eq!(reader.words(), ["6"]);
+    assert_eq!(reader.words(), ["6", "source_refused"]);
     assert_eq!(reader.refusals(SourceRefusal::NotFound), 1);
     // There is about one lookup per verdict lifetime.
     let mut reader = LookupNode::new();
@@ -236,8 +237,8 @@ fn a_refusal_is_kept_for_its_time_and_each_fact_it_refuses_counts() {
     reader.fact(10_000, 12);
     let ask = reader.one();
     reader.told(10_001, ask, admitted());
-    assert_eq!(reader.later(10_300), ["12"]);
-    // Refusals are counted but give no notice.
+    assert_eq!(reader.later(10_300), ["source_refused", "12"]);
+    // Further refusals are counted but give no notice.
     assert_eq!(reader.later(20_000), [""; 0]);
 }
 

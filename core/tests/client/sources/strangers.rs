@@ -138,7 +138,7 @@ fn a_fact_is_verified_if_a_lane_may_wait_for_it() {
     reader.fact(6053, 2);
     assert_eq!(
         reader.later(6260),
-        ["skipped 2..2", "3"],
+        ["source_refused", "skipped 2..2", "3"],
         "admitted when it came"
     );
 }

@@ -212,7 +212,7 @@ fn a_refused_last_value_gives_a_notice() {
     let request = Subscribe::new(realm(), TOPIC, Sources::Nodes(vec![id(trusted)]));
     let reader = reader(&mut mesh, &[0], request.history(Start::Last));
     let dropped = format!("dropped {} 1", DropReason::LastRefused);
-    assert_eq!(mesh.words(reader), [&*dropped, "caught_up"]);
+    assert_eq!(mesh.words(reader), ["last_refused", &*dropped, "caught_up"]);
 }
 
 #[test]

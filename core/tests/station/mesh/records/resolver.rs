@@ -167,11 +167,12 @@ fn traffic_does_not_keep_a_revoked_publisher_admitted() {
         mesh.publish(publisher, 1);
         mesh.run(10_000);
         // The fact at 270 s starts the refresh, 30 s before the verdict would expire.
-        assert_eq!(
-            mesh.words(reader).len(),
-            usize::from(second <= 270),
-            "{second}"
-        );
+        let expected = match second {
+            ..=270 => (second / 10 + 1).to_string(),
+            280 => "source_refused".into(),
+            _ => String::new(),
+        };
+        assert_eq!(mesh.words(reader).concat(), expected, "{second}");
         assert_eq!(mesh.count(0, "record_lookups") == 1, second < 270);
     }
 }
@@ -197,7 +198,7 @@ fn a_delegate_passes_for_its_organisation_only_while_the_whole_chain_holds() {
         mesh.run(1000);
         assert_eq!(
             readers.map(|reader| mesh.words(reader).concat()),
-            ["1", "", ""]
+            ["1", "source_refused", "source_refused"]
         );
         mesh.issue(node, key, change);
         let query = Query::Delegate(realm(), "acme".into(), id(delegate));
