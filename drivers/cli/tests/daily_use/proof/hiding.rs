@@ -245,7 +245,7 @@ async fn each_deletion_from_a_backbone_fails_a_replay() {
     }
     let has = |payload: &[u8], text: &[u8]| payload.windows(text.len()).any(|it| it == text);
     // A heartbeat must not pass for the last fact of a run.
-    log.retain(|it| has(&it.payload, b"demo/"));
+    log.retain(|it| has(&it.payload, b"demo/") || has(&it.payload, b"_tally/"));
     for (deletion, cause) in LOSSES {
         jetstream.delete_stream(log_stream()).await.unwrap();
         jetstream.create_stream(info.config.clone()).await.unwrap();
