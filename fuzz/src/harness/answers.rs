@@ -139,7 +139,7 @@ impl Harness<'_> {
                     let until = now.wall.saturating_add(400_000);
                     let answer = if wanted.contains(publisher) {
                         SourceAnswer::Admit { until }
-                    } else if *publisher == node(13) {
+                    } else if *publisher == node(13) && !self.has_recovered {
                         SourceAnswer::Unknown
                     } else {
                         SourceAnswer::Refuse(SourceRefusal::NotFound)

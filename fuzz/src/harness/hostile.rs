@@ -126,6 +126,8 @@ pub struct Harness<'a> {
     /// A link is closing. Even a lazy driver reports that immediately.
     ending: bool,
     drains: u32,
+    /// Whether every lookup now gets a verdict.
+    pub(super) has_recovered: bool,
 }
 
 /// By connection (0: the readers) and id. Empty unless the streams are compared.
@@ -198,6 +200,7 @@ impl<'a> Harness<'a> {
             left: BTreeSet::new(),
             ending: false,
             drains: 0,
+            has_recovered: false,
         }
     }
 
@@ -755,7 +758,7 @@ impl<'a> Harness<'a> {
 
     /// Sends the honest peer's replies.
     fn answer_honestly(&mut self) {
-        if self.setup.answered {
+        if self.setup.answered || self.has_recovered {
             self.answer_all();
         }
         let at = LINKS - 1;
@@ -803,9 +806,18 @@ impl<'a> Harness<'a> {
     }
 
     /// Lets the machine become idle, and checks that every loss was reported.
+    ///
+    /// A patient reader keeps its facts while their lookups fail. It therefore owes them, or a
+    /// notice, only once the resolver has recovered.
     pub fn finish(&mut self) {
-        for wait_ms in self.setup.last_waits_ms() {
+        let waits_ms = self.setup.last_waits_ms();
+        for wait_ms in waits_ms {
             self.wait(*wait_ms, 0);
+            self.balance();
+        }
+        if self.books.readers.iter().any(|reader| reader.is_patient) {
+            self.has_recovered = true;
+            self.wait(waits_ms[0], 0);
             self.balance();
         }
     }
@@ -820,6 +832,9 @@ impl<'a> Harness<'a> {
             found.map_or(0, |(_, count)| *count)
         });
         for index in 0..self.readers.len() {
+            if self.books.readers[index].is_patient && !self.has_recovered {
+                continue;
+            }
             let id = self.readers[index];
             let client = self.under.client();
             let status = client.and_then(|client| client.subscription(id));

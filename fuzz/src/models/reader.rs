@@ -23,6 +23,8 @@ pub struct Reader {
     pub mode: Mode,
     /// Whether it has a subscription of its own on each link, as under `OnFull::Pause`.
     pub is_exclusive: bool,
+    /// Whether its facts wait for as long as their lookups fail.
+    pub is_patient: bool,
     /// If it asks for history, the time before which it wants nothing.
     pub floor: Option<WallMs>,
     /// How many more items the application takes. `None` means all.
@@ -62,6 +64,7 @@ impl Reader {
             group: None,
             mode,
             is_exclusive: false,
+            is_patient: false,
             floor: None,
             appetite: None,
             expected: Vec::new(),
@@ -93,6 +96,7 @@ impl Reader {
             source: self.source.clone(),
             group: self.group,
             is_exclusive: self.is_exclusive,
+            is_patient: self.is_patient,
             // The stations have chosen the time in the position.
             floor: self.floor.map(|_| WallMs::new(0)),
             passed: Some(passed),
