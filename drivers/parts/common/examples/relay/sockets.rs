@@ -27,6 +27,7 @@ pub(crate) enum Event {
     Dialled(ConnectionId, io::Result<TcpStream>),
     Readable(ConnectionId),
     Writable(ConnectionId),
+    #[cfg_attr(not(unix), expect(dead_code, reason = "only SIGHUP asks for it"))]
     Reload,
     Stop,
 }
