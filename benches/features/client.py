@@ -13,7 +13,7 @@ from nats.aio.msg import Msg
 
 import tidings
 
-TOPIC, SUBJECT = "bench/load/data", "bench.data"
+TOPIC, SUBJECT, QUEUE = "bench/load/data", "bench.data", "bench.jobs"
 
 job = SimpleNamespace(**json.loads(sys.argv[1]))
 ITEMS = [
@@ -36,6 +36,13 @@ def check(number: int, value: Any) -> None:
         found = int.from_bytes(value[:4], "little"), len(value)
     if found != (number, job.size):
         sys.exit(f"message {number} is missing")
+
+
+def check_job(waiting: set[int], value: Any) -> None:
+    """Jobs have no order, so this accepts each number once."""
+    number = int.from_bytes(value[:4], "little")
+    check(number, value)
+    waiting.remove(number)
 
 
 def report(line: str) -> None:
@@ -80,6 +87,8 @@ async def with_asyncio() -> None:
         idle = [await node.read(f"{TOPIC}/{n}", sources=job.sources) for n in range(job.idle)]
         _waiting = [asyncio.create_task(one.next_fact()) for one in idle]
         reader = await node.read(TOPIC, sources=job.sources)
+    elif job.role == "work":
+        reader = await node.read(TOPIC, sources=job.sources, worker=True)
     elif job.role == "serve":
         requests = aiter(await node.serve("bench", "echo"))
     report(f"ready {node.id}")
@@ -90,6 +99,14 @@ async def with_asyncio() -> None:
             facts = reader.facts()
             for number in range(job.count):
                 check(number, (await anext(facts)).payload)
+        case "work":
+            facts, waiting = reader.facts(), set(range(job.count))
+            while waiting:
+                check_job(waiting, (await anext(facts)).payload)
+        case "assign":
+            for number in range(job.count):
+                await node.submit(TOPIC, payload(number), anycast=True)
+            await node.flush()
         case "view":
             view = await node.latest("bench/load/*", sources=job.sources)
             for number in range(job.count):
@@ -136,6 +153,8 @@ async def with_nats() -> None:
         for n in range(job.idle):
             await client.subscribe(f"{SUBJECT}.{n}", cb=receive)
         await stream.subscribe(SUBJECT, cb=receive, ordered_consumer=True)
+    elif job.role == "work":
+        queue = await stream.pull_subscribe_bind("workers", "jobs")
     elif job.role == "serve":
         await client.subscribe("echo", cb=receive)
     # A request waits for the subscriptions to be written, which `flush` does not.
@@ -146,6 +165,12 @@ async def with_nats() -> None:
             if job.role == "replay":
                 await stream.subscribe(SUBJECT, cb=receive, ordered_consumer=True)
             await complete.wait()
+        case "work":
+            waiting = set(range(job.count))
+            while waiting:
+                [message] = await queue.fetch(1, timeout=60)
+                check_job(waiting, message.data)
+                await message.ack()
         case "view":
             values = {}
             async for entry in await (await stream.key_value("bench")).watchall():
@@ -159,9 +184,10 @@ async def with_nats() -> None:
             await call_all(call)
         case _:
             publish = stream.publish if job.role == "send" else stream.publish_async
+            subject = QUEUE if job.role == "assign" else SUBJECT
             for number in range(job.count):
                 value = payload(number)
-                await publish(SUBJECT, json.dumps(value).encode() if job.nested else value)
+                await publish(subject, json.dumps(value).encode() if job.nested else value)
             await stream.publish_async_completed()
     await client.flush()
     return report("done")

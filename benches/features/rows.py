@@ -62,6 +62,7 @@ WORKS = [
     Work("calls, one at a time", "call", "serve", 1500, 100),
     Work("calls, 50 at once", "call", "serve", 10_000, 100, calls=50),
     Work("calls, 37 KiB", "call", "serve", 500, 37 * KIB, calls=7),
+    Work("jobs", "assign", "work", 3000),
     Work("outbox", "outbox", "read", 15_000, languages=(RUST, PYTHON)),
     Work("open, send and close", "open", "read", 60),
     Work("send, open realm", "send", "read", 2000, private=False, languages=_BOTH_PYTHONS),
@@ -70,6 +71,9 @@ WORKS = [
 
 # The most CPU as a multiple of the peer's, for all processes of a row or for one part.
 TARGETS = [
+    ("Rust: jobs", "all", 2),
+    ("Python: jobs", "all", 2),
+    ("JavaScript: jobs", "all", 2),
     ("Python: calls, 50 at once", "all", 3),
     ("JavaScript: calls, 50 at once", "all", 7),
     ("JavaScript: submit, 64 KiB", "all", 5),

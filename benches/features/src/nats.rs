@@ -2,15 +2,17 @@
 
 use std::collections::VecDeque;
 
+use async_nats::jetstream::consumer::pull;
 use async_nats::jetstream::consumer::push::{Ordered, OrderedConfig};
 use async_nats::jetstream::{self, Context, kv, stream};
 use async_nats::{Client, ConnectOptions, Subject};
 use futures_util::StreamExt;
 
-use crate::payload::{Order, bytes, check_bytes};
+use crate::payload::{Order, bytes, check_bytes, check_job};
 use crate::{Job, Result, call_all, report};
 
 const SUBJECT: Subject = Subject::from_static("bench.data");
+const QUEUE: Subject = Subject::from_static("bench.jobs");
 
 pub(crate) async fn run(job: &Job) -> Result {
     if job.role == "open" {
@@ -28,6 +30,9 @@ pub(crate) async fn run(job: &Job) -> Result {
         let messages = subscribe(&client, &context).await?;
         report("ready").await?;
         return read(job, messages).await;
+    }
+    if job.role == "work" {
+        return work(job, &context).await;
     }
     if job.role == "serve" {
         let mut requests = client.subscribe("echo").await?;
@@ -67,7 +72,7 @@ async fn connect(job: &Job) -> Result<Client> {
     Ok(options.connect(&job.address).await?)
 }
 
-/// Both the stream and the bucket are in files, which is the default.
+/// The streams and the bucket are in files, which is the default.
 async fn create(context: &Context) -> Result {
     let stream = stream::Config {
         name: "bench".into(),
@@ -78,7 +83,19 @@ async fn create(context: &Context) -> Result {
         bucket: "bench".into(),
         ..Default::default()
     };
+    let queue = stream::Config {
+        name: "jobs".into(),
+        subjects: vec![QUEUE.to_string()],
+        retention: stream::RetentionPolicy::WorkQueue,
+        ..Default::default()
+    };
+    let workers = pull::Config {
+        durable_name: Some("workers".into()),
+        ..Default::default()
+    };
     context.create_stream(stream).await?;
+    let queue = context.create_stream(queue).await?;
+    queue.create_consumer(workers).await?;
     context.create_key_value(bucket).await?;
     Ok(())
 }
@@ -93,6 +110,7 @@ async fn publish_all(job: &Job, context: &Context) -> Result {
         };
         let subject = match job.role.as_str() {
             "set" => format!("$KV.bench.{number}").into(),
+            "assign" => QUEUE,
             _ => SUBJECT,
         };
         pending.push_back(context.publish(subject, payload.into()).await?);
@@ -122,6 +140,22 @@ async fn read(job: &Job, mut messages: Ordered) -> Result {
             true => serde_json::from_slice::<Order>(&message.payload)?.check(job, number)?,
             false => check_bytes(job, number, &message.payload)?,
         }
+    }
+    report("done").await
+}
+
+/// Fetches and acknowledges one job at a time.
+async fn work(job: &Job, context: &Context) -> Result {
+    let consumer = context.get_consumer_from_stream::<pull::Config, _, _>("workers", "jobs");
+    let consumer = consumer.await?;
+    let one_at_a_time = consumer.stream().max_messages_per_batch(1);
+    let mut messages = one_at_a_time.messages().await?;
+    let mut is_done = vec![false; job.count as usize];
+    report("ready").await?;
+    for _ in 0..job.count {
+        let message = messages.next().await.ok_or("the consumer has ended")??;
+        check_job(job, &mut is_done, &message.payload)?;
+        message.ack().await?;
     }
     report("done").await
 }

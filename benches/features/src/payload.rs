@@ -1,5 +1,7 @@
 //! Makes and checks numbered payloads, which have the same form in each language.
 
+use std::mem::replace;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{Job, Result};
@@ -57,6 +59,15 @@ pub(crate) fn bytes(job: &Job, number: u32) -> Vec<u8> {
 pub(crate) fn check_bytes(job: &Job, number: u32, bytes: &[u8]) -> Result {
     let is_right = bytes.len() == job.size && bytes.starts_with(&number.to_le_bytes());
     check(is_right, number)
+}
+
+/// Jobs have no order, so this accepts each number once. `is_done` has an entry for each.
+pub(crate) fn check_job(job: &Job, is_done: &mut [bool], bytes: &[u8]) -> Result {
+    let number = u32::from_le_bytes(*bytes.first_chunk().ok_or("a job has no number")?);
+    match is_done.get_mut(number as usize).map(|it| replace(it, true)) {
+        Some(false) => check_bytes(job, number, bytes),
+        _ => Err(format!("job {number} is repeated or was never sent").into()),
+    }
 }
 
 fn check(is_right: bool, number: u32) -> Result {

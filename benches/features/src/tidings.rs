@@ -6,9 +6,9 @@ use serde::Serialize;
 use serde_bytes::{ByteBuf, Bytes};
 use tidings_tokio::files::NodeConfig;
 use tidings_tokio::tidings::call::Call;
-use tidings_tokio::{Node, NodeId, Reader, RealmId, Sources, Start};
+use tidings_tokio::{Node, NodeId, Publish, Reader, RealmId, Sources, Start};
 
-use crate::payload::{Order, bytes, check_bytes};
+use crate::payload::{Order, bytes, check_bytes, check_job};
 use crate::{Job, Result, call_all, report};
 
 const TOPIC: &str = "bench/load/data";
@@ -31,6 +31,16 @@ pub(crate) async fn run(job: &Job) -> Result {
         let reader = node.read(TOPIC, Sources::Invited).await?;
         report("ready").await?;
         return read(job, reader).await;
+    }
+    if job.role == "work" {
+        let mut reader = node.read(TOPIC, Sources::Invited).worker().await?;
+        let mut is_done = vec![false; job.count as usize];
+        report("ready").await?;
+        for _ in 0..job.count {
+            let fact = reader.next_fact().await?.ok_or("the reader has ended")?;
+            check_job(job, &mut is_done, fact.decode()?)?;
+        }
+        return report("done").await;
     }
     if job.role == "serve" {
         let service = node.serve(realm, "echo", PATIENCE).await?;
@@ -55,6 +65,16 @@ pub(crate) async fn run(job: &Job) -> Result {
                 check_bytes(job, number, fact.ok_or("a value is missing")?.decode()?)?;
             }
             return report("done").await;
+        }
+        "assign" => {
+            let mut outcomes = Vec::new();
+            for number in 0..job.count {
+                let request = Publish::new(realm, TOPIC, Bytes::new(&bytes(job, number)))?;
+                outcomes.push(node.enqueue(request.one()).await?);
+            }
+            for outcome in outcomes {
+                outcome.await.accepted()?;
+            }
         }
         "call" => {
             let (node, service) = (&node, NodeId::from_hex(&job.service)?);

@@ -2,6 +2,7 @@
 
 const TOPIC = "bench/load/data";
 const SUBJECT = "bench.data";
+const QUEUE = "bench.jobs";
 const PATIENCE = 60_000;
 
 /**
@@ -50,6 +51,19 @@ function check(job, number, value) {
 }
 
 /**
+ * Jobs have no order, so this accepts each number once.
+ * @param {Job} job
+ * @param {Set<number>} done
+ * @param {any} value
+ */
+function checkJob(job, done, value) {
+  const number = value[0] | (value[1] << 8) | (value[2] << 16);
+  check(job, number, value);
+  if (done.has(number)) throw new Error(`job ${number} is repeated`);
+  done.add(number);
+}
+
+/**
  * Runs `step` for each number, with up to `job.at_once` of them pending.
  * @param {Job} job
  * @param {(number: number) => Promise<unknown>} step
@@ -69,11 +83,18 @@ export async function tidings(job, report) {
   const node = await open(job.address);
   if (role === "open") await node.close();
   let reader = role === "read" ? await node.read(TOPIC, { sources }) : undefined;
+  const worker = role === "work" ? await node.read(TOPIC, { sources, worker: true }) : undefined;
   const service = role === "serve" ? await node.serve("bench", "echo") : undefined;
   await report(`ready ${node.id}`);
   if (role === "replay") reader = await node.read(TOPIC, { sources, since: "start" });
   if (reader) {
     for (let n = 0; n < count; n++) check(job, n, (await reader.nextFact())?.payload);
+  } else if (worker) {
+    const done = new Set();
+    while (done.size < count) checkJob(job, done, (await worker.nextFact())?.payload);
+  } else if (role === "assign") {
+    for (let n = 0; n < count; n++) await node.submit(TOPIC, bytes(job, n), { anycast: true });
+    await node.flush();
   } else if (service) {
     for (let n = 0; n < count; n++) {
       const request = await service.next();
@@ -113,6 +134,7 @@ export async function nats(job, report) {
   const subscribe = async () => (await stream.consumers.getPushConsumer("bench")).consume();
   const messages = role === "read" ? await subscribe() : undefined;
   const requests = role === "serve" ? client.subscribe("echo", { max: count }) : undefined;
+  const queue = role === "work" ? await stream.consumers.get("jobs", "workers") : undefined;
   await client.flush();
   await report("ready");
   let number = 0;
@@ -122,6 +144,14 @@ export async function nats(job, report) {
       if (number === count) return;
     }
     throw new Error(`message ${number} is missing`);
+  } else if (queue) {
+    const done = new Set();
+    for await (const message of await queue.consume({ max_messages: 1 })) {
+      checkJob(job, done, message.data);
+      message.ack();
+      if (done.size === count) return;
+    }
+    throw new Error("the consumer has ended");
   } else if (requests) {
     for await (const request of requests) request.respond(request.data);
   } else if (role === "view") {
@@ -147,7 +177,7 @@ export async function nats(job, report) {
     const items = records(job);
     await inTurns(job, (number) => {
       const value = job.nested ? JSON.stringify({ number, items }) : bytes(job, number);
-      return stream.publish(SUBJECT, value);
+      return stream.publish(role === "assign" ? QUEUE : SUBJECT, value);
     });
   }
 }
