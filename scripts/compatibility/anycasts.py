@@ -1,5 +1,6 @@
 """Sends anycasts between versions."""
 
+import signal
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -16,6 +17,7 @@ def checks() -> Iterator[Check]:
         yield f"a watcher takes no job at a {name} station", partial(check_watcher, one, other)
         yield f"anycasts in a mesh that a {name} station joins", partial(check_mesh, other, one)
     yield "anycasts on a backbone with both versions", check_backbone
+    yield "`sub --worker` counts the jobs of a released sender that it discards", check_discarded
 
 
 def check_watcher(server: Path, node: Path) -> None:
@@ -42,6 +44,19 @@ def check_backbone() -> None:
         old = scene.station(RELEASED, flags)
         old.wait_for("listening on")  # The first station creates the streams.
         share_jobs(scene, old, scene.station(CURRENT, flags))
+
+
+def check_discarded() -> None:
+    """The station pushes that sender's jobs, so a run that ends must report those that are left."""
+    with Scene() as scene:
+        station = scene.station(CURRENT)
+        worker = start_reader(scene, CURRENT, f"{SUB} --worker --count 1", station)
+        # It then reads many of them at once.
+        worker.child.send_signal(signal.SIGSTOP)
+        send_jobs(scene, RELEASED, station)
+        worker.child.send_signal(signal.SIGCONT)
+        worker.expect(1, LINES[0])
+        worker.wait_for(r"discarded at least \d+ anycast")
 
 
 def share_jobs(scene: Scene, old: Station, new: Station) -> None:

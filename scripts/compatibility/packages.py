@@ -11,7 +11,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from release import CURRENT, ROOT, UPGRADED, WITH_PACKAGE
+from release import CURRENT, RELEASED, ROOT, UPGRADED, WITH_PACKAGE
 from scene import LINES, Check, Failure, Scene
 
 MODULE = ROOT / "drivers/js"
@@ -27,6 +27,20 @@ PYTHON_TESTS = [
 ]
 JAVASCRIPT_TESTS = ["test/manual.test.js", "test/browser/dashboard.test.js"]
 SUITE_TIMEOUT = 600
+WORKER = """
+import sys, tidings
+node = tidings.open(sys.argv[1])
+jobs = node.read("demo/jobs", sources="open", worker=True)
+print("ready", flush=True)
+input()
+jobs.next_fact()
+# The answer follows the jobs on this link.
+node.send("demo/other", 1)
+try:
+    node.close()
+except tidings.UnreadJobs as error:
+    print(error.count, "unread")
+"""
 
 
 def build_python_package() -> None:
@@ -41,6 +55,7 @@ def checks() -> Iterator[Check]:
     yield "the JavaScript manual and dashboard", check_javascript
     yield "the Python manual, recipes and services", check_python
     yield "the Python examples `send` and `read`", check_send_and_read
+    yield "a Python worker counts the jobs of a released sender", check_unread_jobs
 
 
 def check_python() -> None:
@@ -59,6 +74,19 @@ def check_send_and_read() -> None:
         sender.send("".join(LINES))
         sender.end_input()
         reader.wait_for("".join(LINES))
+
+
+def check_unread_jobs() -> None:
+    """The station pushes that sender's jobs, so `close` must report those that are left."""
+    with Scene() as scene:
+        scene.write("worker.py", WORKER)
+        station = scene.station(CURRENT)
+        arguments = f"worker.py {station.address}"
+        worker = scene.start(Path(sys.executable), arguments, under=WITH_PACKAGE)
+        worker.wait_for("ready")
+        scene.run(RELEASED, f"pub demo/jobs input --one {station.flag}")
+        worker.send("\n")
+        worker.expect(stdout=f"ready\n{len(LINES) - 1} unread\n")
 
 
 def check_javascript() -> None:
