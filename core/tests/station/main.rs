@@ -12,6 +12,7 @@ mod link_verifier;
 mod memory;
 mod mesh;
 mod narrow_replays;
+mod own_calls;
 mod presence;
 mod publishing;
 mod resume;
