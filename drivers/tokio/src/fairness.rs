@@ -37,16 +37,16 @@ impl Node {
         result
     }
 
+    /// Whether the caller can hold up the links' tasks. Outside any task, as in `main`, it runs on
+    /// none of a runtime's worker threads.
+    pub(crate) fn shares_thread(&self) -> bool {
+        let has_workers = self.engine().runtime.runtime_flavor() == RuntimeFlavor::MultiThread;
+        !has_workers || tokio::task::try_id().is_some()
+    }
+
     /// Yields until the links have had their turn to write. One yield is not enough, because a
     /// link's task may have yielded too, and tokio may resume it after the caller.
-    ///
-    /// Outside any task, as in `main`, the caller holds up none of a runtime's worker threads. It
-    /// then goes on at once, so that its replies can share a signature.
     pub(crate) async fn let_links_write(&self) {
-        let has_workers = self.engine().runtime.runtime_flavor() == RuntimeFlavor::MultiThread;
-        if has_workers && tokio::task::try_id().is_none() {
-            return;
-        }
         for _ in 0..MOST_YIELDS {
             tokio::task::yield_now().await;
             if !self.engine().lock().has_due_link() {

@@ -23,6 +23,12 @@ pub(crate) trait Writer: Send + Sync {
     /// Writes the link's output if its task is idle, and returns the number of bytes. Returns
     /// `None` if the task must be woken.
     fn write_if_idle(&self) -> Option<u64>;
+
+    /// Whether the task waits for nothing but input and the engine.
+    fn is_idle(&self) -> bool;
+
+    /// Writes until the link has no more output, or its socket takes no more.
+    fn write_all(&self);
 }
 
 /// The engine's state for one link.
@@ -126,6 +132,12 @@ mod tests {
         fn write_if_idle(&self) -> Option<u64> {
             self.0
         }
+
+        fn is_idle(&self) -> bool {
+            self.0.is_some()
+        }
+
+        fn write_all(&self) {}
     }
 
     #[test]

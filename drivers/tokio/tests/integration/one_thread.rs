@@ -2,8 +2,9 @@
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
-use std::task::Poll;
+use std::task::{Context, Poll, Wake};
 use std::time::Duration;
 
 use tidings::ClientLimits;
@@ -101,6 +102,66 @@ fn each_reply_leaves_before_the_work_on_the_next_request_blocks_the_thread() {
     with_remote(|remote| async move {
         let (_node, service, results) = remote.call(100, TIMEOUT).await;
         answer_in_lockstep(&service, results, 100).await;
+    });
+}
+
+#[test]
+fn each_reply_leaves_although_the_blocking_pool_is_full() {
+    let (remote, mut builder) = (start_remote(), Builder::new_current_thread());
+    let own = builder
+        .max_blocking_threads(1)
+        .enable_all()
+        .build()
+        .unwrap();
+    let (_node, service, results) = own.block_on(remote.call(20, TIMEOUT));
+    let (_release, released) = mpsc::channel::<()>();
+    own.spawn_blocking(move || released.recv());
+    own.block_on(answer_in_lockstep(&service, results, 20));
+}
+
+#[test]
+fn a_service_on_one_thread_takes_a_queued_request_without_yielding() {
+    with_remote(|remote| async move {
+        let (_node, service, _results) = remote.call(2, TIMEOUT).await;
+        service.next().await.unwrap().reply("").unwrap();
+        let mut next = pin!(service.next());
+        let first_poll = poll_fn(|context| Poll::Ready(next.as_mut().poll(context))).await;
+        assert!(matches!(first_poll, Poll::Ready(Some(_))));
+    });
+}
+
+/// Counts how often it is woken.
+#[derive(Default)]
+struct Wakes(AtomicUsize);
+
+impl Wake for Wakes {
+    fn wake(self: Arc<Self>) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn a_call_is_woken_only_by_its_end_and_leaves_no_waker_if_it_is_cancelled() {
+    with_remote(|remote| async move {
+        let (_node, service, _results) = remote.call(1, TIMEOUT).await;
+        service.next().await.unwrap().reply("").unwrap();
+        let (caller, call) = (up(node(4, &remote.station)).await, echo());
+        let wakes = [(); 2].map(|()| Arc::new(Wakes::default()));
+        let [cancelled, _open] = wakes.each_ref().map(|wakes| {
+            let (mut waiting, waker) = (Box::pin(caller.call(&call)), Arc::clone(wakes).into());
+            let poll = waiting.as_mut().poll(&mut Context::from_waker(&waker));
+            assert!(poll.is_pending());
+            waiting
+        });
+        let _unanswered = [service.next().await, service.next().await];
+        let answer = async { service.next().await.unwrap().reply("").unwrap() };
+        tokio::join!(caller.call(&call), answer).0.unwrap();
+        drop(cancelled);
+        assert_eq!(Arc::strong_count(&wakes[0]), 1);
+        let counts = || wakes.each_ref().map(|it| it.0.load(Ordering::Relaxed));
+        assert_eq!(counts(), [0, 0]);
+        caller.close().await.unwrap();
+        assert_eq!(counts(), [0, 1]);
     });
 }
 
