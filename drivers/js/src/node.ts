@@ -20,7 +20,10 @@ import type { Abortable, Link } from "./types.js";
 import type { ViewOptions } from "./view.js";
 
 export interface SendOptions extends Abortable {
-  /** Delivers the publication to one reader with `worker`, and fails if there is none. */
+  /**
+   * Makes the publication a job for one reader with `worker`, and fails if there is none. A job is
+   * accepted once a worker's program has it, so a worker must `submit` to its own pool.
+   */
   anycast?: boolean | undefined;
   /** How long the publication stays valid after the call, in milliseconds. At most an hour. */
   ttl?: number | undefined;
@@ -192,7 +195,8 @@ export class Node extends Opaque implements AsyncDisposable {
 
   /**
    * Waits for the outcomes of all publications, and closes the node with its readers and services.
-   * It rejects like {@link flush}, and the node is closed all the same.
+   * It rejects like {@link flush}, or with `unread_jobs` if a worker still held jobs that a station
+   * had pushed to it. The node is closed all the same.
    *
    * The node stops serving at once, and the callers of requests that you have not taken get
    * `no_responder`. Your handlers have 5 s to answer the requests that they hold, and may still

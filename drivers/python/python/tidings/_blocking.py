@@ -76,8 +76,9 @@ class Node(BaseNode):
         value of another type, except keys, and returns what to send instead or raises `TypeError`.
         A numpy `datetime64` becomes ISO 8601 text, a record a dict, and a masked item None.
 
-        It is sealed if a joined group covers the topic. With `anycast`, only one reader with
-        `worker=True` gets it. `ttl` is 10 minutes by default, at most 1 hour.
+        It is sealed if a joined group covers the topic. `ttl` is 10 minutes by default, at most
+        1 hour. With `anycast`, it is a job for one reader with `worker=True`, and the call waits
+        until such a reader has taken it. A worker must therefore `submit` to its own pool.
 
         Raises `NotAccepted` if a station has refused it, if none has answered in time, or if an
         anycast has found no worker. After `timeout` it raises `TimedOut`, whose `may_arrive` says
@@ -159,7 +160,8 @@ class Node(BaseNode):
         history ends. It must start by `complete_from`, by default at its beginning, and reach
         `complete` if that is a time.
 
-        A `worker` also gets its share of the anycasts. Any other reader gets none.
+        A `worker` also gets jobs, which are anycasts. It asks for one only while a call waits for
+        the next item, so closing it loses none. Any other reader gets no jobs.
 
         `timeout` limits the wait for the station's acceptance, and not the reads that follow.
         """
@@ -244,6 +246,7 @@ class Node(BaseNode):
         is logged, and waits for the next run. `timeout` limits both together.
 
         Raises `NotAccepted` as `flush` does. Publications that still have no answer are unknown.
+        Raises `UnreadJobs` if a worker still held jobs that a station had pushed to it.
         """
         with self._lifetime.closing(timeout, blocks=True) as step:
             if step:
