@@ -33,6 +33,9 @@ mod retries;
 mod runs;
 mod signature_checks;
 mod sources;
+#[path = "../common/worker.rs"]
+mod worker;
+mod working;
 
 use common::{Fact, Far, TOPIC, signer};
 use tidings::{Intake, Now, Station};

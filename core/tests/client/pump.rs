@@ -306,3 +306,25 @@ fn a_dial_that_was_never_polled_is_queued_once() {
     assert!(client.poll_action().is_none());
     assert_eq!(client.reported(DiagnosticCode::ConnectFailed), 0);
 }
+
+#[test]
+fn a_job_follows_the_write_of_its_confirmation_even_if_its_worker_stops() {
+    let mut driver = Driver::new(common::client(config(1)), 1);
+    let worker = driver.subscribe(open().worker());
+    let job = Publish::new(realm(), TOPIC, &1).unwrap().one();
+    let now = at(driver.millis);
+    driver.pump.client_mut().publish(now, job).unwrap();
+    while driver.pump.client().subscription(worker).unwrap().queued == 0 {
+        assert!(driver.millis < 1500, "no offer");
+        driver.step(at(driver.millis));
+    }
+    driver.writes = false;
+    assert_eq!(driver.run(100), NOTHING);
+    let now = at(driver.millis);
+    driver.pump.client_mut().unsubscribe(now, worker).unwrap();
+    driver.writes = true;
+    assert_eq!(driver.run(500), ["1", "ended"]);
+    let is_routed =
+        |it: &Action| matches!(it, Action::Settle { outcome, .. } if outcome.accepted().is_ok());
+    assert!(driver.others.iter().any(is_routed));
+}

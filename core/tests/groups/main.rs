@@ -10,3 +10,6 @@ mod opening;
 mod published_vectors;
 mod publishing;
 mod rules;
+#[path = "../common/worker.rs"]
+mod worker;
+mod working;

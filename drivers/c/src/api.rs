@@ -393,6 +393,11 @@ pub unsafe extern "C" fn tidings_read(
 
 /// Like `tidings_read`, for a worker, which also gets its share of the anycasts that match
 /// `filter`. Every other subscription gets none.
+///
+/// The worker asks for one such job when `tidings_poll_item` finds nothing, and confirms the job
+/// when that call returns it. Write the links' output before you work on the job, or its sender
+/// gets the outcome `unknown` after 3 s. Older senders and stations send jobs unasked, so poll up
+/// to the notice `ended` before you free the client.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn tidings_read_worker(
     client: Option<&mut TidingsClient>,

@@ -94,6 +94,9 @@ impl<M: Hosted> PollDriver<M> {
 
     /// Calls application methods of the core, such as `subscribe`, `publish` and `poll_item`. Leave
     /// links, actions and timeouts to the driver.
+    ///
+    /// After `poll_item` has returned a job, call [`turn`](Self::turn) until it returns `None`
+    /// before the job blocks this thread. That confirms the job to its sender.
     pub fn with<R>(&mut self, call: impl FnOnce(&mut M, Now) -> R) -> R {
         self.connections.with(call)
     }

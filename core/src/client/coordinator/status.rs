@@ -80,8 +80,10 @@ impl Client {
     pub fn subscription(&self, id: SubscriptionId) -> Option<SubscriptionStatus> {
         let continuity = self.upstream.continuity(id);
         let local = self.subscriptions.get(id)?.status();
+        let has_job = self.workers.get().is_some_and(|it| it.has_ready_job(id));
         Some(SubscriptionStatus {
             carriers: self.upstream.carriers(id),
+            queued: local.queued + usize::from(has_job),
             interrupted_since: continuity.and_then(|c| c.interrupted_since()),
             outstanding: self.upstream.outstanding(id),
             replaying: self.upstream.is_replaying(id),

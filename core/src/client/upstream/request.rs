@@ -26,7 +26,7 @@ use crate::link::answer_timer::STATION_TIMEOUT;
 use crate::link::wait::Wait;
 use crate::rules::credit::Credit;
 use crate::wire::{self, Frame, History, Pace};
-use crate::{LinkId, NodeId};
+use crate::{LinkId, NodeId, SubscriptionId};
 
 /// A pending or accepted subscription on one link.
 #[derive(Debug)]
@@ -92,6 +92,15 @@ impl UpstreamSubscription {
 }
 
 impl Upstream {
+    /// The links whose stations have accepted a reader's subscription, each with its id there.
+    pub(crate) fn accepted_requests(
+        &self,
+        reader: SubscriptionId,
+    ) -> impl Iterator<Item = (LinkId, u64)> {
+        let requests = self.of_reader(reader).into_iter().flat_map(|s| &s.requests);
+        requests.filter_map(|(link, it)| it.pending.is_none().then_some((*link, it.id)))
+    }
+
     /// Returns the request for a link, unless the link has the subscription or must wait for it.
     pub(crate) fn request(
         &mut self,

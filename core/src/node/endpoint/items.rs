@@ -35,6 +35,10 @@ impl Endpoint {
     ///
     /// [`poll`](Self::poll) afterwards, even after `None`, so that the stations learn that the
     /// reader has room.
+    ///
+    /// A [worker](crate::Subscribe::worker) asks for a job when this returns `None`, and confirms
+    /// it when this returns the job. Carry out the steps up to [`Step::Wait`] before that job
+    /// blocks the driver's thread, or its sender gets the outcome `unknown` after 3 s.
     pub fn poll_item(&mut self, reader: SubscriptionId) -> Option<Item> {
         // The position is gone once `Ended` has been taken.
         if is_drained(self.client(), reader) {

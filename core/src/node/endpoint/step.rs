@@ -29,6 +29,10 @@ pub enum Step<'a> {
     ///
     /// The reader's next commit covers this item. If another task processes it, let that task
     /// [pull](Endpoint::poll_item) its items instead.
+    ///
+    /// A [job](crate::Subscribe::worker) comes directly after the `Write` that confirms it, even if
+    /// its reader was held or stopped in between. It may block this thread. The worker asks for the
+    /// next one at the next `poll`, unless it is [held](Endpoint::hold_items).
     Item(SubscriptionId, Item),
     /// The link to this station is established, until the next [`Close`](Self::Close). Nothing
     /// must be done, but a [call](Endpoint::call) fails without a link.

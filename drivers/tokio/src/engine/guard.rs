@@ -46,6 +46,15 @@ impl<H: Host> Engine<H> {
         }
     }
 
+    /// Writes the links' output on this thread, as far as their sockets take it.
+    pub(crate) fn write_now(&self) {
+        // The stream of a program's connector may need its runtime.
+        let _context = self.runtime.enter();
+        for writer in self.writers() {
+            writer.write_all();
+        }
+    }
+
     fn writers(&self) -> Vec<Arc<dyn Writer>> {
         let state = self.lock();
         let writers = state.links.values().filter_map(|it| it.writer.as_ref());
@@ -68,11 +77,7 @@ fn run<H: Host>(engine: &Weak<Engine<H>>, alarms: &Receiver<()>) {
         let Some(engine) = engine.upgrade() else {
             return;
         };
-        // The stream of a program's connector may need its runtime.
-        let _context = engine.runtime.enter();
         engine.guard.has_run.store(true, Ordering::Relaxed);
-        for writer in engine.writers() {
-            writer.write_all();
-        }
+        engine.write_now();
     }
 }

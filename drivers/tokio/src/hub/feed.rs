@@ -8,7 +8,10 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tidings::{Delivery, Item, Notice};
@@ -43,14 +46,18 @@ pub struct Feed {
     clock: Clock,
     /// The facts that the position has not passed, in stream order. At most one lacks a receipt
     /// because it is new, and at most one because it is retried.
-    window: VecDeque<(Delivery, Option<Receipt<Delivery>>)>,
+    window: Window,
     max_window: usize,
+    /// Whether the subscription has ever yielded a job.
+    has_jobs: bool,
     /// The outcome of the oldest fact, if it has failed.
     failure: Option<Outcome>,
     /// The number of facts that have left the window.
     passed: u64,
     checkpoints: Checkpoints,
 }
+
+type Window = VecDeque<(Delivery, Option<Receipt<Delivery>>)>;
 
 /// What a feed reports to its route.
 pub(super) enum Output {
@@ -63,6 +70,8 @@ impl Feed {
     /// The topic's groups or subscribers should exist already.
     ///
     /// The feed gets anycasts only if its subscription is a [worker](tidings::Subscribe::worker).
+    /// It then stops reading while it has an unanswered job for each worker of the topic's smallest
+    /// group, so that further jobs go to other nodes or stay with their senders.
     pub fn new(
         subscription: Subscription,
         topic: &Topic<Delivery>,
@@ -78,6 +87,7 @@ impl Feed {
             clock: Clock::start(),
             window: VecDeque::new(),
             max_window: tracking.max_in_flight.max(1),
+            has_jobs: false,
             failure: None,
             passed: 0,
             checkpoints,
@@ -181,9 +191,28 @@ impl Feed {
                 (fact, None) => Some((index, fact.clone())),
                 _ => None,
             });
-        let can_read = unsent.is_none() && self.window.len() < self.max_window;
+        let jobs = match self.has_jobs {
+            true => open_jobs(&mut self.window, &mut Context::from_waker(Waker::noop())),
+            false => 0,
+        };
+        let is_busy = jobs > 0 && jobs >= self.workers();
+        let can_read = unsent.is_none() && self.window.len() < self.max_window && !is_busy;
         let source = self.subscription.as_mut().filter(|_| can_read);
-        let oldest = self.window.front_mut().and_then(|entry| entry.1.as_mut());
+        let window = &mut self.window;
+        // The outcome of the oldest fact, or `None` when another job's worker has become free.
+        let answer = matches!(window.front(), Some((_, Some(_)))).then(|| {
+            poll_fn(|cx| {
+                if let Some((_, Some(oldest))) = window.front_mut()
+                    && let Poll::Ready(outcome) = Pin::new(oldest).poll(cx)
+                {
+                    return Poll::Ready(Some(outcome));
+                }
+                match is_busy && open_jobs(window, cx) < jobs {
+                    true => Poll::Ready(None),
+                    false => Poll::Pending,
+                }
+            })
+        });
         let publisher = &self.publisher;
         let publish = async move {
             let (index, fact) = unsent?;
@@ -191,9 +220,9 @@ impl Feed {
         };
         tokio::select! {
             biased;
-            Some(outcome) = maybe(oldest) => match outcome {
-                Outcome::Ack => self.pass(),
-                failure => self.failure = Some(failure),
+            Some(answer) = maybe(answer) => match answer {
+                Some(Outcome::Ack) => self.pass(),
+                failure => self.failure = failure,
             },
             Some((index, receipt)) = publish => self.window[index].1 = Some(receipt),
             Some(item) = maybe(source.map(Subscription::next)) => return self.handle_item(item),
@@ -204,11 +233,20 @@ impl Feed {
         None
     }
 
+    /// How many jobs the topic can process at once. Every group must acknowledge each.
+    fn workers(&self) -> usize {
+        let groups = self.topic.status().groups;
+        groups.iter().map(|group| group.workers).min().unwrap_or(1)
+    }
+
     fn handle_item(&mut self, item: Option<Item>) -> Option<Arc<Notice>> {
         self.checkpoints
             .handle_item(matches!(item, Some(Item::Fact(_))));
         match item {
-            Some(Item::Fact(fact)) => self.window.push_back((fact, None)),
+            Some(Item::Fact(fact)) => {
+                self.has_jobs |= fact.anycast();
+                self.window.push_back((fact, None));
+            }
             Some(Item::Notice(notice)) => {
                 // The station still has these facts, but a later checkpoint would pass them.
                 if matches!(*notice, Notice::Lagged { .. }) {
@@ -231,6 +269,14 @@ impl Feed {
         self.window.pop_front();
         self.passed += 1;
     }
+}
+
+/// Counts the jobs without an outcome. Each of those outcomes wakes the task of `cx`.
+fn open_jobs(window: &mut Window, cx: &mut Context<'_>) -> usize {
+    let jobs = window.iter_mut().filter(|(fact, _)| fact.anycast());
+    let receipts = jobs.filter_map(|(_, receipt)| receipt.as_mut());
+    let polls = receipts.map(|receipt| Pin::new(receipt).poll(cx));
+    polls.filter(Poll::is_pending).count()
 }
 
 /// Returns `None` immediately if there is no future, which disables a branch of `select!`.

@@ -75,6 +75,9 @@ pub enum NodeError {
     UnknownMembers,
     /// No station says which members are connected.
     NoPresence(tidings::presence::Obstacle),
+    /// The node has closed, and the program has not seen this many jobs that stations have accepted
+    /// for its workers. See [`Client::unread_jobs`].
+    UnreadJobs(u64),
 }
 
 impl NodeError {
@@ -92,6 +95,15 @@ impl NodeError {
             Self::Start(error) => error.io_kind(),
             Self::Unreachable(failure) => io_failure::kind_of(failure.code()),
             _ => None,
+        }
+    }
+
+    /// For drivers: fails if a node that has closed leaves jobs undone.
+    #[doc(hidden)]
+    pub fn check_unread_jobs(client: &Client) -> Result<(), Self> {
+        match client.unread_jobs() {
+            0 => Ok(()),
+            count => Err(Self::UnreadJobs(count)),
         }
     }
 
@@ -205,6 +217,10 @@ impl fmt::Display for NodeError {
                 write!(f, "publications may be lost: {notice}; {advice}")
             }
             Self::TimedOut => f.write_str("nothing arrived within the timeout; read again"),
+            Self::UnreadJobs(count) => write!(
+                f,
+                "jobs that the worker has not read, and that no other gets: at least {count}; send them again, and upgrade the senders and the stations"
+            ),
             Self::UnknownMembers => f.write_str(
                 "the members are unknown; set node.trust or node.sources in the configuration, or list the publishers",
             ),

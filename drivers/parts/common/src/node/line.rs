@@ -356,12 +356,20 @@ impl Finishing {
     /// Takes the failures. Call it last, so that a cancelled call leaves them to the next one.
     ///
     /// # Errors
-    /// Submissions have failed, or the node's tasks or its thread were gone.
+    /// Submissions have failed, the node's tasks or its thread were gone, or jobs are unread.
     pub fn result(self, client: &mut Client, is_abandoned: bool) -> Result<(), NodeError> {
-        match client.poll_finish() {
-            Some(Err(failed)) if self.shares_result => Err(NodeError::NotAccepted(failed)),
-            _ if is_abandoned => Err(NodeError::Refused(Refusal::Closed)),
-            _ => Ok(()),
+        let jobs = match self.shares_result {
+            true => NodeError::check_unread_jobs(client),
+            false => Ok(()),
+        };
+        let error = match client.poll_finish() {
+            Some(Err(failed)) if self.shares_result => NodeError::NotAccepted(failed),
+            _ if is_abandoned => NodeError::Refused(Refusal::Closed),
+            _ => return jobs,
+        };
+        if let Err(unread) = jobs {
+            tracing::error!(target: "tidings", "{unread}");
         }
+        Err(error)
     }
 }

@@ -266,7 +266,7 @@ impl SubscriptionReader {
     pub fn close(&self, client: &mut Client, now: Now) {
         // This fails harmlessly if the subscription has ended.
         client.unsubscribe(now, self.id).ok();
-        while client.poll_item(self.id).is_some() {}
+        client.discard_items(self.id);
     }
 }
 

@@ -62,7 +62,7 @@ impl ErrorKind {
             NodeError::Delayed(_) => Self::Delayed,
             NodeError::File(_) | NodeError::OutboxFull(_) => Self::File,
             NodeError::NotAccepted(_) | NodeError::NotDrained { .. } => Self::NotAccepted,
-            NodeError::PossibleLoss(_) => Self::PossibleLoss,
+            NodeError::PossibleLoss(_) | NodeError::UnreadJobs(_) => Self::PossibleLoss,
             NodeError::Start(_) | NodeError::TimedOut => Self::Other,
         }
     }
