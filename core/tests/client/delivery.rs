@@ -308,6 +308,15 @@ fn an_anycast_goes_to_one_subscriber_and_enters_no_ring() {
         .subscribe(now, request)
         .expect("accepted");
     pubsub.net.run_for(secs(1));
+    let (mut first, mut second) = (Vec::new(), Vec::new());
+    let mut work = |pubsub: &mut PubSub| {
+        for _ in 0..10 {
+            first.extend(only_facts(pubsub.items(one)));
+            second.extend(only_facts(pubsub.net.items(other, two)));
+            pubsub.net.run_for(ms(20));
+        }
+    };
+    work(&mut pubsub);
     for number in 1..=10u64 {
         let now = pubsub.net.now();
         let request = Publish::new(realm(), TOPIC, &number)
@@ -318,11 +327,8 @@ fn an_anycast_goes_to_one_subscriber_and_enters_no_ring() {
             .at(pubsub.publisher)
             .publish(now, request)
             .expect("room");
-        pubsub.net.run_for(ms(5));
+        work(&mut pubsub);
     }
-    pubsub.net.run_for(secs(1));
-    let first = only_facts(pubsub.items(one));
-    let second = only_facts(pubsub.net.items(other, two));
     assert_eq!(first.len() + second.len(), 10, "{first:?} {second:?}");
     assert!(!first.is_empty() && !second.is_empty(), "each has its turn");
     assert_eq!(pubsub.net.at_station(0).status().topics, 0);

@@ -190,6 +190,7 @@ macro_rules! __each_case {
             a_frame_too_long_for_a_handshake_is_refused_from_its_length
             a_handshake_passed_on_by_another_station_is_refused
             a_handshake_that_never_ends_is_closed_in_time_and_its_place_is_free
+            a_job_that_blocks_the_loop_of_an_endpoint_is_confirmed_first
             a_link_that_is_given_up_is_reset
             a_name_that_means_nothing_yet_is_dialled_again
             a_node_of_which_one_half_is_gone_is_left_by_its_station
@@ -204,6 +205,7 @@ macro_rules! __each_case {
             a_station_port_in_use_is_said
             a_station_that_stops_answering_is_left_and_dialled_again
             a_taken_down_station_is_a_notice
+            a_worker_that_closes_leaves_its_unread_jobs_to_another
             a_wrong_pin_ends_the_attempt_and_says_so
             an_address_has_no_more_than_its_share_and_others_get_in
             an_address_with_many_keys_has_no_more_links_than_its_share

@@ -272,3 +272,22 @@ async fn no_checkpoint_of_a_feed_passes_a_lag() {
     );
     assert!((1..20).contains(&feed.passed()));
 }
+
+#[tokio::test]
+async fn a_feed_takes_one_job_for_each_free_worker() {
+    let (_station, router, peer) = network().await;
+    let topic = Hub::new().create("t", TopicOptions::default()).unwrap();
+    let [mut slow, mut quick] = [(); 2].map(|()| topic.join("g").unwrap());
+    let jobs = subscribe(&router, open("suite/in").worker()).await;
+    let mut feed = Feed::new(jobs, &topic, Tracking::default());
+    tokio::spawn(async move { while feed.next().await.unwrap().is_some() {} });
+    let send = async |n| peer.publish(numbered("suite/in", n).one()).await.unwrap();
+    assert!(send(1).await.accepted().is_ok());
+    let _held = job(&mut slow).await;
+    for n in 2..5 {
+        assert!(send(n).await.accepted().is_ok());
+        assert_eq!(process(&mut quick).await, n);
+    }
+    assert!(send(5).await.accepted().is_ok());
+    assert!(timeout(Duration::from_millis(300), send(6)).await.is_err());
+}
