@@ -66,11 +66,8 @@ fn tell_verdict(node: &mut Node, millis: u64, verdict: SourceAnswer) {
 #[test]
 fn a_worker_confirms_a_job_when_its_program_takes_it_and_asks_when_it_waits_again() {
     let mut node = waiting(1, open());
-    assert_eq!(
-        (node.words(), node.told(0)),
-        (vec![], vec![]),
-        "one request"
-    );
+    assert_eq!(node.words(), NOTHING);
+    assert_eq!(node.told(0), NOTHING, "one request");
     actions(&mut node);
     node.offer(1, 0, 1, &signed(1));
     let is_ready = |it: &Action| matches!(it, Action::Ready(Ready::Subscription(_)));
@@ -84,7 +81,8 @@ fn a_worker_confirms_a_job_when_its_program_takes_it_and_asks_when_it_waits_agai
     assert_eq!(node.client.subscription(node.stream).unwrap().delivered, 1);
     node.time(at(10_000));
     assert_eq!(node.told(0), NOTHING, "the program is busy");
-    assert_eq!((node.words(), node.told(0)), (vec![], vec![WANTED]));
+    assert_eq!(node.words(), NOTHING);
+    assert_eq!(node.told(0), [WANTED]);
 }
 
 #[test]
@@ -95,7 +93,8 @@ fn an_untaken_job_goes_back_after_a_second_and_is_no_duplicate_when_it_comes_aga
     assert_eq!(node.told(0), NOTHING);
     node.time(at(1000));
     assert_eq!(node.told(0), [RETURNED], "and it asks no more");
-    assert_eq!((node.words(), node.told(0)), (vec![], vec![WANTED]));
+    assert_eq!(node.words(), NOTHING);
+    assert_eq!(node.told(0), [WANTED]);
     node.offer(2000, 0, 2, &signed(1));
     assert_eq!(node.words(), ["1"]);
     assert_eq!(node.told(0), [TAKEN, WANTED]);
@@ -139,7 +138,8 @@ fn an_offer_withdraws_the_other_requests_and_one_that_has_crossed_that_is_ignore
     assert_eq!(node.told(1), [WANTED]);
 
     node.offer(600, 1, 1, &signed(2));
-    assert_eq!((node.words(), node.told(1)), (vec![], vec![]));
+    assert_eq!(node.words(), NOTHING);
+    assert_eq!(node.told(1), NOTHING);
     node.offer(1200, 1, 2, &signed(2));
     assert_eq!(node.words(), ["2"]);
     assert_eq!(node.told(1), [TAKEN, WANTED]);
@@ -204,7 +204,8 @@ fn a_job_whose_verdict_is_late_goes_back_and_is_taken_the_next_time() {
     let mut node = waiting(1, lagging(realm(), TOPIC, Sources::Members));
     node.offer(0, 0, 1, &signed(1));
     node.time(at(1500));
-    assert_eq!((node.words(), node.told(0)), (vec![], vec![RETURNED]));
+    assert_eq!(node.words(), NOTHING);
+    assert_eq!(node.told(0), [RETURNED]);
     let until = at(600_000).wall;
     tell_verdict(&mut node, 1500, SourceAnswer::Admit { until });
     assert_eq!(node.told(0), [WANTED]);
@@ -234,7 +235,8 @@ fn a_job_follows_the_queued_facts_and_can_be_committed() {
     let Some(Item::Fact(job)) = node.client.poll_item(node.stream) else {
         panic!("no job");
     };
-    assert_eq!((job.seq(), node.told(0)), (9, vec![TAKEN]));
+    assert_eq!(job.seq(), 9);
+    assert_eq!(node.told(0), [TAKEN]);
     assert!(node.client.commit(node.stream, &job).is_ok());
 }
 
@@ -249,7 +251,8 @@ fn a_worker_shares_its_subscription_with_nobody() {
 fn a_pushed_job_withdraws_the_request_when_the_program_takes_it() {
     let mut node = waiting(1, open());
     node.fact(at(0), 0, job(1));
-    assert_eq!((take(&mut node), node.told(0)), (1, vec![RETURNED]));
+    assert_eq!(take(&mut node), 1);
+    assert_eq!(node.told(0), [RETURNED]);
 }
 
 #[test]

@@ -38,9 +38,9 @@ impl Node {
     }
 
     /// The types of the frames that a station has got since the last call.
-    pub(crate) fn told(&mut self, link: usize) -> Vec<&'static str> {
+    pub(crate) fn told(&mut self, link: usize) -> Vec<String> {
         let bodies = self.links[link].read(&mut self.client, at(0));
-        let name = |body: &Vec<u8>| Frame::decode_with(body, u64::MAX).unwrap().frame_type();
-        bodies.iter().map(name).collect()
+        let frames = bodies.iter().map(|body| Frame::decode_with(body, u64::MAX));
+        frames.map(|it| it.unwrap().frame_type().into()).collect()
     }
 }

@@ -12,10 +12,12 @@ fn offered() -> (Member, Vec<u8>) {
     let mut client = common::client(base_config(signer(1)).station(None));
     let group = join(&mut client, at(0));
     let (mut node, asked) = (Node::worker(client, 1, open()), Vec::new());
-    assert_eq!((node.words(), node.told(0)), (vec![], vec!["job_wanted"]));
+    assert_eq!(node.words(), NOTHING);
+    assert_eq!(node.told(0), ["job_wanted"]);
     let object = sealed(&*node.publisher, job(1), 0);
     node.offer(0, 0, 1, &object);
-    assert_eq!((node.words(), node.told(0)), (vec![], vec![]));
+    assert_eq!(node.words(), NOTHING);
+    assert_eq!(node.told(0), NOTHING);
     (Member { node, group, asked }, object)
 }
 
