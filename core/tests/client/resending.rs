@@ -1,6 +1,7 @@
 //! What a resending client sends to scripted stations, and what it reports.
 
 mod failover;
+mod jobs;
 mod network;
 
 use tidings::code::{CloseReason, DiagnosticCode, OutcomeCode, PublishRefusal};
@@ -88,6 +89,11 @@ impl Publisher {
         for body in far.read(&mut self.client, at(self.ms)) {
             if let Ok(Frame::Publish(publish)) = Frame::decode(&body, Phase::Established) {
                 let found = Publication::parse(publish.publication, profile()).unwrap();
+                let age_ms = at(self.ms).wall.since(found.published_at);
+                assert!(
+                    age_ms < i64::from(tidings::wire::DEFAULT_TTL_MS),
+                    "{age_ms}"
+                );
                 self.requests[station].push((publish.id, found.seq, found.tbs.to_vec()));
             }
         }

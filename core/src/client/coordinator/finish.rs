@@ -12,7 +12,7 @@ use core::task::Poll;
 use super::Client;
 use super::waits::{FINISH, LASTING};
 use crate::call::RequestId;
-use crate::client::line::{LineEvent, Mode};
+use crate::client::line::LineEvent;
 use crate::client::publishing::{Interest, Publishing};
 use crate::{Duration, Instant, NotAccepted, Now, Refusal, soonest};
 
@@ -146,6 +146,11 @@ impl Client {
         (self.finish_phase()).is_some_and(|phase| phase != FinishPhase::Ended)
     }
 
+    /// When `finish` gives up, unless the client makes progress before.
+    pub(super) fn finish_ends_at(&self) -> Option<Instant> {
+        self.end_of(self.finish.as_ref()?)
+    }
+
     pub(super) fn advance_finish_if_begun(&mut self) {
         if let Some(advance) = self.finish.as_ref().map(|it| it.advance) {
             advance(self);
@@ -183,21 +188,25 @@ impl Client {
     fn is_time_up(&mut self, finish: &mut Finish) -> bool {
         let now = self.now.mono;
         // An endpoint's submissions have their own limits, and no caller that could give up.
-        let advanced_at = match self.line.has(Mode::Queue) {
+        let advanced_at = match self.line.queued > 0 {
             true => now,
             false => self.line.advanced_at,
         };
         finish.since = finish.since.max(advanced_at);
-        let by_default = (finish.has_default_limit && !finish.is_delayed).then(|| {
-            let limit = finish.since.saturating_add(FINISH);
-            limit.max(self.advancing_until().unwrap_or(limit))
-        });
-        match soonest(finish.deadline, by_default) {
+        match self.end_of(finish) {
             Some(end) if end <= now => return true,
             Some(end) => self.line.check_by(end),
             None => {}
         }
         self.closed
+    }
+
+    fn end_of(&self, finish: &Finish) -> Option<Instant> {
+        let by_default = (finish.has_default_limit && !finish.is_delayed).then(|| {
+            let limit = finish.since.saturating_add(FINISH);
+            limit.max(self.advancing_until().unwrap_or(limit))
+        });
+        soonest(finish.deadline, by_default)
     }
 
     /// Returns whether the first phase is over, and then fails the requests that handlers hold.
@@ -222,7 +231,7 @@ impl Client {
             || finish.is_delayed
             || self.open_submissions() > 0
             || self.publishing.has(Interest::Queue)
-            || self.line.has(Mode::Queue)
+            || self.line.queued > 0
     }
 
     /// Whether the node has a link, or has lacked one only briefly. It then dials each second.
@@ -260,7 +269,8 @@ impl Client {
             0 => self.round_trip().saturating_mul(STOP_ROUND_TRIPS),
             _ => Duration::ZERO,
         };
-        let at = finish.since.saturating_add(LASTING.saturating_add(usual));
+        let since = finish.since.max(self.line.quiet_until);
+        let at = since.saturating_add(LASTING.saturating_add(usual));
         if self.now.mono < at {
             self.line.check_by(at);
         } else if !core::mem::replace(&mut finish.has_warned, true) {

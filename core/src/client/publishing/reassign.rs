@@ -140,7 +140,7 @@ fn send_to_carriers(
 }
 
 /// Sends a waiting publication if the link can take it, and signs it singly if the link needs that.
-fn offer(
+pub(super) fn offer(
     cx: &mut SendContext<'_>,
     (ticket, unsettled): (Ticket, &mut Unsettled),
     load: &mut LinkLoad,

@@ -174,6 +174,11 @@ impl Log {
                 self.warn_of_keys(reason.text(), limit);
             }
             Warning::Stalled(Refusal::WrongClock, limit) => self.warn_of_keys("wrong_clock", limit),
+            Warning::Stalled(busy @ Refusal::WorkersBusy { .. }, limit) => {
+                let limit = times::duration(limit);
+                let text = format_args!("waiting up to {limit} for a worker ({busy})");
+                self.warn(Subject::Refusals, text);
+            }
             Warning::Stalled(_, limit) => {
                 let (delay, limit) = (delay(), times::duration(limit));
                 let subject = match delay {
