@@ -16,6 +16,7 @@
 //! | `Flow` | publishers that wait, their parked publications and their held sequences |
 //! | `Mesh` | peers, their claims and the publications retained for them |
 //! | `Relay` | anycast publications that the driver carries to a station |
+//! | `Jobs` | jobs that wait for a worker or are offered, and the workers' requests |
 //! | `OpenCalls` | the calls that each link has open |
 //! | `PendingAnswers` | subscriptions that wait for the peers |
 //! | `Records` | signed records, and who may use each realm and topic |
@@ -44,6 +45,7 @@ pub(crate) mod decision;
 mod duplicates;
 mod fallback;
 mod flow;
+mod jobs;
 mod link_verifier;
 mod links;
 mod logs;

@@ -107,7 +107,7 @@ pub(super) enum Lookup {
 /// The keys under which a new publication will be remembered.
 #[derive(Debug)]
 pub(super) struct Fingerprint {
-    hash: PublicationHash,
+    pub(super) hash: PublicationHash,
     signature: SignatureKey,
     sequence: u32,
 }

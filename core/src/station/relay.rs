@@ -10,6 +10,10 @@
 //! Only its own station knows a reader that is no worker. So that it can warn, the relay announces
 //! the topic of an anycast that has found no worker.
 //!
+//! The table of jobs keeps its own offers, so for a job the relay only queues the request or the
+//! reply. Other stations must not lose a job to a drain. A station that has had a worker is
+//! therefore drained only after its driver has answered all that it has received.
+//!
 //! The relay has no timer, so the driver must also report when no station has answered. At
 //! `MAX_UNANSWERED` publications or beyond `max_bytes`, the links of further publishers pause.
 
@@ -21,9 +25,10 @@ use bytes::Bytes;
 
 use super::types::{FilterKey, Origin};
 use crate::backbone::{Request, Unrouted};
+use crate::code::PublishRefusal;
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::wire::Publication;
-use crate::{Duration, Instant, RealmId};
+use crate::{Duration, Instant, RealmId, call};
 
 /// The most anycast publications without an answer.
 const MAX_UNANSWERED: usize = 4096;
@@ -31,6 +36,15 @@ const MAX_UNANSWERED: usize = 4096;
 /// not be able to crowd out the other messages between the stations.
 const MAX_UNROUTED: usize = 16;
 const UNROUTED_PERIOD: Duration = Duration::from_secs(1);
+
+/// Whether the driver may owe other stations an answer to a job.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Flush {
+    #[default]
+    Done,
+    Needed,
+    Requested,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Relay {
@@ -48,6 +62,7 @@ pub(super) struct Relay {
     /// The topics that were announced in the period that lasts until `unrouted_until`.
     unrouted: Vec<(RealmId, String)>,
     unrouted_until: Instant,
+    flush: Flush,
 }
 
 impl Relay {
@@ -66,6 +81,9 @@ impl Relay {
     pub(super) fn add_filter(&mut self, key: &FilterKey) {
         if !self.carries(&key.0) {
             return;
+        }
+        if !call::is_call_topic(&key.1) {
+            self.flush = Flush::Needed;
         }
         let count = self.filters.entry(key.clone()).or_default();
         *count += 1;
@@ -99,16 +117,43 @@ impl Relay {
 
     pub(super) fn forward(&mut self, origin: Origin, publication: &Publication<'_>) {
         let bytes = Bytes::copy_from_slice(publication.bytes);
-        self.last_id += 1;
         self.bytes += bytes.len();
-        self.unanswered
-            .insert(self.last_id, (origin, bytes.clone()));
+        let id = self.request(publication.realm, publication.topic, bytes.clone());
+        self.unanswered.insert(id, (origin, bytes));
+    }
+
+    /// Asks the driver to carry an anycast, and returns the id of that request.
+    pub(super) fn request(&mut self, realm: RealmId, topic: &str, bytes: Bytes) -> u64 {
+        self.last_id += 1;
+        let (id, topic) = (self.last_id, topic.into());
         self.requests.push_back(Request::Forward {
-            id: self.last_id,
-            realm: publication.realm,
-            topic: publication.topic.into(),
+            id,
+            realm,
+            topic,
             bytes,
         });
+        id
+    }
+
+    /// Answers another station's job.
+    pub(super) fn reply(&mut self, to: String, result: Result<bool, PublishRefusal>) {
+        self.requests.push_back(Request::Reply { to, result });
+    }
+
+    /// The last request of a drain, if one is needed.
+    pub(super) fn poll_flush(&mut self) -> Option<Request> {
+        (self.flush == Flush::Needed).then(|| {
+            self.flush = Flush::Requested;
+            Request::Flush
+        })
+    }
+
+    pub(super) fn end_flush(&mut self) {
+        self.flush = Flush::Done;
+    }
+
+    pub(super) fn is_flushed(&self) -> bool {
+        self.flush == Flush::Done
     }
 
     pub(super) fn settle(&mut self, id: u64) -> Option<(Origin, Bytes)> {

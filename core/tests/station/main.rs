@@ -7,6 +7,7 @@ mod backpressure;
 mod common;
 mod dedup;
 mod interests;
+mod jobs;
 mod limits;
 mod link_verifier;
 mod memory;

@@ -67,7 +67,8 @@ pub struct StationLimits {
     /// On a link with batch signatures, a publication first waits for up to 1 s. One that exceeds
     /// the whole eighth is refused with `too_large`.
     ///
-    /// The requests of calls may use another eighth while they wait for a busy target.
+    /// The requests of calls may use another eighth while they wait for a busy target. So may the
+    /// jobs that wait for a worker or for its answer, each of which counts 1 KiB more than its size.
     pub ones_per_link: usize,
     /// Bytes of incomplete incoming frames over all links, not counting the first 64 KiB of each.
     /// Default 64 MiB.
@@ -163,9 +164,11 @@ impl StationLimits {
             (1, 4096),
             (self.answers.saturating_add(1), 1024),
             (self.ones_per_link, 128),
+            // The topics whose workers a sender of jobs has seen.
+            (16, 384),
             // Open calls.
             (1024, 48),
-            (self.subscriptions_per_link, 256),
+            (self.subscriptions_per_link, 256 + 64),
             (self.topics, 16),
         ]);
         // A subscription has a position in every matching topic. Only wildcards match several.
@@ -201,8 +204,8 @@ impl StationLimits {
             // Publications that a reader without batch signatures has missed.
             (self.ring_items, 96),
             (1, self.ring_bytes.saturating_add(self.ones_bytes())),
-            // Requests that wait for their targets.
-            (1, self.ones_bytes()),
+            // Requests that wait for their targets, and jobs. One job may exceed that limit.
+            (2, self.ones_bytes().saturating_add(1024)),
             // Kept realms: two commits, the tail and the pages. Each may exceed its share once.
             (1, self.ring_bytes / 2),
             (

@@ -60,6 +60,8 @@ impl Station {
             ("dedup_full", counts.dedup_full),
             ("events", counts.output.events + links.anycasts_sent),
             ("flushes", links.flushes),
+            ("jobs_returned", counts.jobs_returned),
+            ("jobs_unconfirmed", counts.jobs_unconfirmed),
             ("key_mismatches", connections.key_mismatches),
             ("lingers_cut", self.realms.lingers_cut()),
             ("links_failed", connections.links_failed),
@@ -127,6 +129,7 @@ impl Station {
         links.read_budget().report_memory(&mut report);
         self.flow.parked.report_memory(&mut report);
         self.flow.requests.report_memory(&mut report);
+        self.jobs.report_memory(&mut report);
         self.duplicates.report_memory(&mut report);
         let keys = &self.verifier;
         report.add("publishers", keys.len(), keys.capacity(), keys.memory());
@@ -137,8 +140,11 @@ impl Station {
             realms.interest_memory() + self.fallback.memory() + self.flow.fences.memory(),
         );
         report.add("interests", realms.interests(), capacity, bytes);
-        let timers =
-            links.timers() + realms.timers() + self.subscriptions.len() + self.flow.timers();
+        let timers = links.timers()
+            + realms.timers()
+            + self.subscriptions.len()
+            + self.flow.timers()
+            + self.jobs.timers();
         report.add("timers", timers, usize::MAX, timers * 48);
         self.dead_letters.report_memory(&mut report);
         self.logs.report_memory(self.relay.memory(), &mut report);

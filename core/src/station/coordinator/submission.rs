@@ -26,8 +26,12 @@ pub(super) struct Submission<'a> {
     pub(super) via: Via,
     /// Empty for a publication from a peer, because a publication makes only one hop.
     pub(super) claimants: Vec<Claimant>,
-    /// The `publish` to answer. `None` unless a node of this station has sent the publication.
+    /// The `publish` to answer. `None` unless a node has sent the publication, or a peer a job.
     pub(super) origin: Option<Origin>,
+    /// Whether it is a job, which is answered only when a worker's program has it.
+    pub(super) is_job: bool,
+    /// The address for the answer to a job from the backbone.
+    pub(super) reply_to: &'a str,
     /// `None` if the station does not serve the realm.
     pub(super) log: Option<LogId>,
     /// The ring of the topic, if it is open. An anycast has none.
@@ -59,6 +63,8 @@ impl Station {
             sender,
             via,
             origin: None,
+            is_job: false,
+            reply_to: "",
             log,
             topic: (log == Some(LogId::Rings) && !publication.one)
                 .then(ring)

@@ -363,6 +363,7 @@ impl Backbone {
             pages: BTreeMap::new(),
             interests: BTreeMap::new(),
             demand: Demand::default(),
+            answering: JoinSet::new(),
             tasks,
         };
         tokio::spawn(requests.run());

@@ -1,0 +1,6 @@
+//! Jobs, which a station answers only when a worker's program has them.
+
+mod alone;
+mod backbone;
+mod peers;
+mod site;
