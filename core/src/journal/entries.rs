@@ -11,7 +11,8 @@ use super::{CallEntry, ServiceEntry, SubmissionEntry, Submitted, ViewState};
 use crate::inbound::queue::HeapQueue;
 use crate::latest::{Change, View, ViewId};
 use crate::{
-    Accepted, ClientLimits, Delivery, Item, NodeId, Notice, Now, Subscribe, SubscriptionId, Ticket,
+    Accepted, ClientLimits, Delivery, Item, NodeId, Notice, Now, Outcome, Subscribe,
+    SubscriptionId, Ticket,
 };
 
 /// Names the time from one start of a node to its stop.
@@ -68,7 +69,8 @@ pub enum Entry {
     Payload(usize),
     /// The client has encoded the position of the last commit.
     Position(SubscriptionId, Vec<u8>),
-    /// The client has numbered a publication. An announcement has no ticket.
+    /// The client has numbered a publication, or has signed a job again. An announcement has no
+    /// ticket.
     Published(Option<Ticket>, Fact),
     /// The application has pulled the item that was returned last, and has thereby consumed it.
     Pulled(SubscriptionId),
@@ -80,8 +82,8 @@ pub enum Entry {
     Returned(SubscriptionId, Seen),
     /// A station has served a node.
     Service(ServiceEntry),
-    /// A publication has its outcome, which says whether a station has accepted it.
-    Settled(Ticket, bool),
+    /// A publication has its outcome. One that `close` has given up counts as cancelled.
+    Settled(Ticket, Outcome),
     /// The client has started with these limits, and with frames of up to this many bytes.
     Started(Box<ClientLimits>, u32),
     /// Something has happened to a submission.

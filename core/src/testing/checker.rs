@@ -15,6 +15,7 @@
 //! | 9: submissions | `submissions` | yes |
 //! | 10: refusals | `refusals` | yes |
 //! | 11: calls | `calls` | yes |
+//! | 12: jobs | `jobs` | yes |
 //!
 //! Each excuse quotes the manual, and covers one fact or one window. Do not add an excuse unless
 //! the manual has it.
@@ -24,6 +25,7 @@ mod calls;
 mod counts;
 mod facts;
 mod forgery;
+mod jobs;
 mod limits;
 mod losses;
 mod notices;
@@ -45,6 +47,7 @@ use core::fmt;
 use self::calls::Calls;
 use self::facts::Facts;
 pub use self::forgery::Forgery;
+use self::jobs::Jobs;
 use self::outboxes::Outboxes;
 use self::readers::Readers;
 use self::refusals::Refusals;
@@ -78,6 +81,7 @@ pub struct Checker {
     submissions: Submissions,
     refusals: Refusals,
     calls: Calls,
+    jobs: Jobs,
     /// By `Run`.
     runs: Vec<RunRecord>,
     /// Counts the inputs, which orders those of one millisecond.
@@ -125,9 +129,9 @@ impl Moment {
 /// One breach of a rule.
 #[derive(Clone, Debug)]
 pub struct Violation {
-    /// From 1 to 11.
+    /// From 1 to 12.
     pub rule: u8,
-    /// The node of the reader, view, submission or call.
+    /// The node of the reader, view, submission, call or job.
     pub node: NodeId,
     /// The true time of the breach. For something missing, it is the time from which it was due.
     pub date: WallMs,
@@ -150,7 +154,8 @@ impl fmt::Display for Violation {
             8 => "a notice of loss has a cause",
             9 => "submissions keep their order, and their results are true",
             10 => "a node that is no member is refused",
-            _ => "a call runs once, its result is true, and its reply arrives",
+            11 => "a call runs once, its result is true, and its reply arrives",
+            _ => "an accepted job reaches one worker, and a refused one none",
         };
         write!(f, "rule {} ({rule}) is broken: {}", self.rule, self.text)
     }
@@ -169,6 +174,7 @@ impl Checker {
             submissions: Submissions::default(),
             refusals: Refusals::default(),
             calls: Calls::default(),
+            jobs: Jobs::default(),
             runs: Vec::new(),
             inputs: 0,
             largest_payload: 0,
@@ -227,9 +233,17 @@ impl Checker {
         let (facts, readers) = (&mut self.facts, &mut self.readers);
         let host = (run, self.runs[run.0].node);
         match entry {
-            Entry::Published(ticket, fact) => facts.publish(at, fact, ticket.map(|it| (run, it))),
+            Entry::Published(ticket, fact) => {
+                let ticket = ticket.map(|it| (run, it));
+                if let Some(ticket) = ticket.filter(|_| fact.is_anycast) {
+                    self.jobs.publish(at, ticket, facts.add(fact.clone()));
+                }
+                facts.publish(at, fact, ticket);
+            }
             Entry::Renumbered(fact, epoch) => facts.renumber(fact, epoch),
-            Entry::Settled(ticket, is_accepted) => {
+            Entry::Settled(ticket, outcome) => {
+                self.jobs.settle(at, (run, ticket), outcome);
+                let is_accepted = outcome.accepted().is_ok();
                 let fact = facts.settle(at, (run, ticket), is_accepted);
                 if let Some(fact) = fact.filter(|_| !is_accepted) {
                     self.submissions.fail(fact);
@@ -386,14 +400,17 @@ impl Checker {
         found.extend(submissions::check(self));
         found.extend(refusals::check(self));
         found.extend(calls::check(self));
+        found.extend(jobs::check(self));
         found.extend(self.missing(date, states));
         sorted(found)
     }
 
-    /// Checks the rest of rule 9: each submission has a result, and each failure a cause. That
-    /// holds only for a test whose publications are all valid and permitted.
+    /// Checks the rest of rules 9 and 12: each submission has a result, and each failure a cause.
+    /// That holds only for a test whose publications are all valid and permitted.
     pub fn check_failures(&self, states: &[State]) -> Vec<Violation> {
-        sorted(submissions::check_failures(self, states))
+        let mut found = submissions::check_failures(self, states);
+        found.extend(jobs::check_failures(self));
+        sorted(found)
     }
 
     /// The violations of rules 6 and 7 that a later fact or notice could still end.

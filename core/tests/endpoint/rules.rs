@@ -1,7 +1,8 @@
-//! The rules about views over time, submissions, refusals and calls. A driver cannot break them, so
-//! each test forges the journals of a faulty node or station, and of a right one.
+//! The rules about views over time, submissions, refusals, calls and jobs. A driver cannot break
+//! them, so each test forges the journals of a faulty node or station, and of a right one.
 
 mod calls;
+mod jobs;
 mod refusals;
 mod submissions;
 mod views;

@@ -7,7 +7,7 @@ use crate::call::Message;
 use crate::client::types::Incoming;
 use crate::journal::{CallEntry, Entry, Journal, Label, ServiceEntry, ViewState};
 use crate::latest::{Change, View, ViewId};
-use crate::{Action, ClientConfig, LinkId, Now, SubscriptionId, WallMs};
+use crate::{Action, ClientConfig, LinkId, Now, Outcome, SubscriptionId, WallMs};
 
 /// The journal of a new client, which begins with its limits.
 pub(super) fn begin(now: Now, config: &ClientConfig) -> Journal {
@@ -38,9 +38,10 @@ impl Client {
     /// The entry for the outcome that the driver is about to take, if the next action is one.
     pub(super) fn next_outcome(&self) -> Option<Entry> {
         match self.actions.front()? {
-            Action::Settle { ticket, outcome } => {
-                Some(Entry::Settled(*ticket, outcome.accepted().is_ok()))
-            }
+            Action::Settle { ticket, outcome } => Some(match outcome {
+                Outcome::Unknown if self.closed => Entry::Settled(*ticket, Outcome::Cancelled),
+                _ => Entry::Settled(*ticket, *outcome),
+            }),
             _ => None,
         }
     }

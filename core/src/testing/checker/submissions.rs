@@ -13,6 +13,7 @@ use super::{Checker, Moment, State, Violation};
 use crate::code::PublishRefusal;
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::journal::{Fact, Label, Run, SubmissionEntry, Submitted};
+use crate::{Outcome, Ticket};
 
 /// A node that has had a link and its keys for this long has sent what it had.
 const AMPLE_MS: u64 = 30_000;
@@ -34,6 +35,7 @@ pub(super) struct Submissions {
 #[derive(Debug, Default)]
 struct Submission {
     made: Option<(Moment, Submitted)>,
+    ticket: Option<Ticket>,
     fact: Option<FactId>,
     results: Vec<(Moment, Result<(), String>)>,
 }
@@ -43,7 +45,9 @@ impl Submissions {
         match entry {
             SubmissionEntry::Made(id, request) => self.of(run, id).made = Some((at, request)),
             SubmissionEntry::Passed(id, ticket) => {
-                self.of(run, id).fact = facts.unsettled((run, ticket));
+                let submission = self.of(run, id);
+                submission.ticket = Some(ticket);
+                submission.fact = facts.unsettled((run, ticket));
             }
             SubmissionEntry::Settled(id, result) => self.of(run, id).results.push((at, result)),
             SubmissionEntry::Closed(has_waited) => {
@@ -105,7 +109,7 @@ pub(super) fn check_failures(checker: &Checker, states: &[State]) -> Vec<Violati
     let mut found = Vec::new();
     for judge in judges(checker) {
         match judge.submission.results.first() {
-            Some((at, Err(error))) if !judge.may_fail(*at) && !judge.lacks_worker(error) => {
+            Some((at, Err(error))) if !judge.may_fail(*at) && !judge.may_fail_as_job(*at) => {
                 let text = format!("has failed without a cause: {error}");
                 found.push(judge.violation(*at, &text));
             }
@@ -164,11 +168,28 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Whether the submission is an anycast that a station has admitted without finding a worker.
-    fn lacks_worker(&self, error: &str) -> bool {
-        let admitted = &self.checker.submissions.admitted;
-        error.contains(PublishRefusal::NoWorker.text())
-            && (self.fact()).is_some_and(|it| it.is_anycast && admitted.contains(&it.number()))
+    /// Whether the submission is a job that has found no worker, or only busy ones for as long as
+    /// the node tries. Rule 12 demands the causes of `unknown` and of a worker's refusal.
+    fn may_fail_as_job(&self, at: Moment) -> bool {
+        use PublishRefusal::{NoWorker, QueueFull, WorkerRefused};
+        let (all, ticket) = (&self.checker.submissions, self.submission.ticket);
+        let has_closed = (all.closed.get(&self.run)).is_some_and(|(end, _)| end.date <= at.date);
+        match ticket.and_then(|it| self.checker.jobs.outcome((self.run, it))) {
+            Some(Outcome::Refused(NoWorker)) => {
+                (self.fact()).is_some_and(|it| all.admitted.contains(&it.number()))
+            }
+            Some(Outcome::Refused(WorkerRefused) | Outcome::Unknown) => true,
+            // Without an outcome, it has waited behind the other jobs of its topic.
+            None | Some(Outcome::Refused(QueueFull) | Outcome::Cancelled) => {
+                self.request.is_anycast && (has_closed || self.has_tried_until(at))
+            }
+            Some(_) => false,
+        }
+    }
+
+    fn has_tried_until(&self, at: Moment) -> bool {
+        let tries_ms = u64::try_from(self.request.tries_for.as_millis()).unwrap_or(u64::MAX);
+        self.made.date.saturating_add(tries_ms) <= at.date.saturating_add(ROUNDING_MS)
     }
 
     /// concepts.md, "Resending": a node resends a publication for up to five minutes, until a
@@ -185,15 +206,12 @@ impl<'a> Judge<'a> {
         }
         // A station restarts for a restore.
         let had_outage = world.had_outage(from, to) || world.had_restore(from, to);
-        let tries_ms = u64::try_from(self.request.tries_for.as_millis()).unwrap_or(u64::MAX);
         match all.closed.get(&self.run).filter(|(at, _)| at.date <= to) {
             Some((_, has_waited)) => !has_waited || had_outage,
-            // An anycast is not resent, and an epoch that was not stored fails its submission.
-            None if self.request.is_anycast || self.fact().is_none() && had_outage => had_outage,
+            // An epoch that was not stored fails its submission.
+            None if self.fact().is_none() && had_outage => true,
             None => {
-                from.saturating_add(tries_ms) <= to.saturating_add(ROUNDING_MS)
-                    && had_outage
-                    && !world.was_calm_for(AMPLE_MS, from, to)
+                self.has_tried_until(at) && had_outage && !world.was_calm_for(AMPLE_MS, from, to)
             }
         }
     }

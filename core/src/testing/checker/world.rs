@@ -56,6 +56,8 @@ struct FaultRecord {
     to: Option<WallMs>,
     /// `None` if the fault may affect any host.
     reach: Option<Reach>,
+    /// Whether it only stops or starts a host that has ended its links in order.
+    is_orderly: bool,
 }
 
 impl FaultRecord {
@@ -170,6 +172,7 @@ impl World {
             from: date,
             to: None,
             reach: None,
+            is_orderly: false,
         });
         FaultId(self.faults.len() - 1)
     }

@@ -207,6 +207,14 @@ impl Testbed {
     pub(super) fn add_restart(&mut self, fault: Fault, host: Host, text: &str) {
         self.end_outages(&|it| it == Outage::Stopped(host) || it == Outage::Suspended(host));
         self.add_fault(fault, host, text);
+        self.mark_if_orderly(host);
+    }
+
+    /// For the latest fault, which is about to stop or start this host.
+    pub(super) fn mark_if_orderly(&mut self, host: Host) {
+        if self.network.has_ended(host) {
+            self.network.watch.checker.world.mark_orderly();
+        }
     }
 
     pub(super) fn begin_outage(&mut self, outage: Outage, host: Host, text: &str) {

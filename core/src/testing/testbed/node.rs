@@ -29,7 +29,7 @@ pub(super) struct NodeDriver {
     /// `None` while the node is stopped.
     pub(super) endpoint: Option<Endpoint>,
     sockets: BTreeMap<StationRef, Socket>,
-    is_finished: bool,
+    pub(super) is_finished: bool,
 }
 
 impl NodeDriver {

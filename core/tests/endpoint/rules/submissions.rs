@@ -1,12 +1,12 @@
 use tidings::code::PublishRefusal;
 use tidings::internal::checker::{Entry, Label, ServiceEntry, SubmissionEntry, Submitted};
 use tidings::testbed::Testbed;
-use tidings::{Duration, Publish, Ticket};
+use tidings::{Duration, Outcome, Publish, Ticket};
 
 use super::{Scene, TOPIC, assert_says, fact, realm};
 
 /// Only a client can make a ticket.
-fn ticket() -> Ticket {
+pub(super) fn ticket() -> Ticket {
     let mut bed = Testbed::open();
     let (node, request) = (bed.add_node(), Publish::new(realm(), TOPIC, &0).unwrap());
     bed.with(node, |node, now| {
@@ -26,12 +26,16 @@ impl Scene {
             is_anycast: false,
             tries_for: Duration::from_secs(300),
         };
+        let outcome = match is_accepted {
+            true => Outcome::NoSubscriber,
+            false => Outcome::Unknown,
+        };
         let ticket = ticket();
         let entries = [
             Entry::Submission(SubmissionEntry::Made(id, request)),
             Entry::Published(Some(ticket), fact(seq, 0)),
             Entry::Submission(SubmissionEntry::Passed(id, ticket)),
-            Entry::Settled(ticket, is_accepted),
+            Entry::Settled(ticket, outcome),
         ];
         self.write(self.pump, 0, entries);
     }

@@ -7,6 +7,8 @@ use crate::{Duration, NodeId, WallMs};
 const CLEAR_DELAY: Duration = Duration::from_secs(1);
 /// The same for a path that counts as near. A service that stops waits only briefly for answers.
 const NEAR_DELAY: Duration = Duration::from_millis(200);
+/// How long after a fault a host may still write to a link that it has broken.
+const DETECTION_MS: u64 = 10_000;
 
 /// The paths that a fault affects.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +33,27 @@ impl World {
         if let Some(record) = self.faults.last_mut() {
             record.reach = Some(Reach { hosts, delay });
         }
+    }
+
+    /// Says that the latest fault stops or starts a host that has ended its links in order.
+    pub fn mark_orderly(&mut self) {
+        if let Some(record) = self.faults.last_mut() {
+            record.is_orderly = true;
+        }
+    }
+
+    /// Whether any link may have broken or fallen silent between `from` and `to`. An orderly end or
+    /// a short delay does neither, but a station drops a revoked member.
+    pub(crate) fn had_accident(&self, from: WallMs, to: WallMs) -> bool {
+        let from = from.saturating_sub(DETECTION_MS);
+        let mut accidents = self.faults.iter().filter(|it| {
+            !matches!(it.fault, Fault::Clock { .. })
+                && !it.is_orderly
+                && it.from <= to
+                && it.to.is_none_or(|end| from <= end)
+        });
+        let delay = accidents.try_fold(Duration::ZERO, |sum, it| sum.checked_add(it.reach?.delay?));
+        delay.is_none_or(|delay| delay > CLEAR_DELAY)
     }
 
     /// Whether two hosts have run from `from` to `to`, with at most a short delay between them.
