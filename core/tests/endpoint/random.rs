@@ -12,6 +12,7 @@ mod basic;
 pub(crate) mod campaign;
 mod dice;
 mod hosts;
+mod jobs;
 mod limits;
 mod outbox;
 mod plan;
@@ -36,6 +37,11 @@ fn random_runs_of_rare_situations_keep_the_promise() {
     let run = |_, plan: &Plan| run::run_with_last_entries(plan, WRITER, READER);
     let seeds = crate::seeds(SEEDS_VARIABLE, DEFAULT_SEEDS);
     campaign::assert_all_pass(situations::draw, run, seeds);
+}
+
+#[test]
+fn random_runs_of_jobs_keep_the_promise() {
+    all_pass(jobs::draw, crate::seeds(SEEDS_VARIABLE, DEFAULT_SEEDS));
 }
 
 #[test]

@@ -89,6 +89,13 @@ impl<'a> Hosts<'a> {
                 (machine.is_stopped, machine.is_suspended) = (true, false);
                 bed.stop(self.host(who));
             }
+            Step::Drain(station) => {
+                let machine = self.machine(Who::Station(station));
+                if machine.is_awake() {
+                    machine.is_stopped = true;
+                    bed.drain(machine.host);
+                }
+            }
             Step::Suspend(who) => {
                 self.machine(who).is_suspended = true;
                 bed.suspend(self.host(who));

@@ -115,6 +115,8 @@ pub(super) enum Step {
     /// The disk fails each request after this many milliseconds.
     FailDisk(Who, u64),
     Stop(Who),
+    /// A station ends in order, and starts again after `Recover`.
+    Drain(usize),
     Suspend(Who),
     /// Sets the error of a clock, in seconds.
     SetClock(Who, i64),
