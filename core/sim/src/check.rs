@@ -5,6 +5,7 @@ mod commits;
 mod drops;
 mod fates;
 mod gap_windows;
+mod jobs;
 mod ledger;
 mod notice_cause;
 mod order;
@@ -140,7 +141,7 @@ impl Run {
             self.check_commits(sub, &sorted, &index, &mut found);
         }
         self.check_answers(&mut found);
-        self.check_anycast(&mut found);
+        self.check_jobs(&mut found);
         self.check_epochs(&mut found);
         self.check_stations(&mut found);
         self.check_tickets(&mut found);

@@ -3,8 +3,8 @@
 use tidings::code::{CloseReason, OutcomeCode, PublishRefusal, SkipReason, SubscribeRefusal};
 use tidings::crypto::Profile;
 use tidings::wire::{
-    Body, CreditLimits, DEFAULT_TTL_MS, Frame, MAX_MAX_FRAME, Pace, Publication, ResumeOutcome,
-    Run, SKEW_MS, Subscribe,
+    Body, CreditLimits, DEFAULT_TTL_MS, Frame, JobStep, MAX_MAX_FRAME, Pace, Publication,
+    ResumeOutcome, Run, SKEW_MS, Subscribe,
 };
 use tidings::{Instant, SubscriptionId, WallMs};
 
@@ -32,6 +32,16 @@ pub(super) enum FrameSummary {
     Forged,
     Goodbye(CloseReason),
     Handshake,
+    Job {
+        id: u64,
+        step: JobStep,
+    },
+    Offer {
+        id: u64,
+        /// The number of the request that it answers.
+        ask: u64,
+        fact: Fact,
+    },
     /// A frame of which only the type is recorded.
     Other(&'static str),
     Ping([u8; 16]),
@@ -177,6 +187,15 @@ pub(super) fn summarize(frame: Frame<'_>, profile: Profile, topics: &Topics) -> 
             None => FrameSummary::Other("event"),
         },
         Frame::Goodbye(goodbye) => FrameSummary::Goodbye(goodbye.reason),
+        Frame::Job(step, id) => FrameSummary::Job { id, step },
+        Frame::JobOffer(offer) => match fact_of(offer.publication, profile) {
+            Some(fact) => FrameSummary::Offer {
+                id: offer.id,
+                ask: offer.offset,
+                fact,
+            },
+            None => FrameSummary::Other("job_offer"),
+        },
         Frame::Ping(nonce) => FrameSummary::Ping(*nonce),
         Frame::Pong(nonce) => FrameSummary::Pong(*nonce),
         Frame::Progress(p) => FrameSummary::Progress {

@@ -43,6 +43,7 @@ mod membership;
 mod mesh;
 mod net;
 mod observe;
+mod offer_audit;
 mod oracle;
 mod outbox;
 mod persisted;
@@ -108,10 +109,12 @@ pub struct Options {
     /// Whether the seed generates resending publishers, slow readers that pause, and short link
     /// faults, which must lose nothing.
     pub resending: bool,
-    /// Whether all stations lack the capability for credit. Credit shows on the wire when a
-    /// reader reads, so only such a run has the same trace under every [`Habit`]. The other kinds
-    /// of run ignore this.
+    /// Whether all stations lack the capabilities for credit and for jobs. Those show on the wire
+    /// when a reader reads, so only such a run has the same trace under every [`Habit`]. The other
+    /// kinds of run ignore this.
     pub without_credit: bool,
+    /// Whether all stations lack the capability for jobs, and so push them as they push calls.
+    pub without_jobs: bool,
     /// Whether the seed generates a kept realm whose disks fail or damage entries, and whose clocks
     /// jump.
     pub accidents: bool,

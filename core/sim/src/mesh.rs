@@ -28,6 +28,7 @@ pub(super) fn run(seed: u64, options: &Options) -> Outcomes {
     if options.batches {
         scenario.add_batches();
     }
+    scenario.draw_workers(options.without_jobs);
     let scenario = &scenario;
     let mut world = World::new(scenario, options, Tally::of_mesh_run(options.backbone));
     (0..scenario.host(scenario.publishers)).for_each(|host| world.start(host));

@@ -22,7 +22,7 @@ use super::hash::Hash;
 use super::keys::Keys;
 use super::link_progress::LinkProgress;
 use super::net::{Kind, Observation};
-use super::plan::SubscriptionPlan;
+use super::plan::{Op, SubscriptionPlan};
 use super::run::{End, Run, StreamItem, Sub};
 use super::trace::Name;
 use crate::foreign::unknown;
@@ -39,6 +39,9 @@ impl Run {
             self.trace_observation(now, seen);
             if let Err(how) = self.credit.observe(seen, &self.net.saboteur) {
                 self.violation("credit", how);
+            }
+            if let Err(how) = self.offers.observe(seen) {
+                self.violation("offers", how);
             }
             self.note_progress(now, *seen);
             match *seen {
@@ -271,10 +274,11 @@ impl Run {
         let looked_up = self.net.lookups.source(slot, &wanted);
         let filter = self.plan.topics.filter(wanted.filter);
         let request = Subscribe::new(Keys::realm(), filter, sources)
-            .worker()
             .mode(wanted.mode)
             .on_full(wanted.on_full)
             .queue_capacity(wanted.capacity);
+        let is_worker = self.has_jobs_for(wanted.filter);
+        let request = if is_worker { request.worker() } else { request };
         let request = match self.nodes[node].group {
             Some(group) if GroupKeys::covers(filter) => request.group(group),
             _ => request,
@@ -308,6 +312,7 @@ impl Run {
         );
         self.subs.push(Sub {
             wanted,
+            is_worker,
             client_run,
             upstream,
             inbox: self.oracle.upstreams[upstream].inbox,
@@ -325,6 +330,14 @@ impl Run {
             last: None,
             after,
         });
+    }
+
+    /// Only such a filter gets workers, because a worker shares its subscription with no reader.
+    fn has_jobs_for(&self, filter: u8) -> bool {
+        self.plan.acts.iter().any(|act| match act.op {
+            Op::Burst(burst) => burst.one && self.plan.topics.matches(filter, burst.topic),
+            _ => false,
+        })
     }
 
     pub(super) fn unsubscribe(&mut self, index: usize) {

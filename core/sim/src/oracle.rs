@@ -80,6 +80,8 @@ pub(super) struct StationRun {
     pub(super) admitted: Vec<(u32, Instant)>,
     pub(super) known: Vec<bool>,
     pub(super) draining: bool,
+    /// Whether it has the capability for jobs.
+    pub(super) has_jobs: bool,
 }
 
 /// A client's subscription to one filter, across all its stations.
@@ -575,6 +577,11 @@ impl Oracle {
                     self.event(now, hold, fact, offset);
                 }
             }
+            FrameSummary::Offer { id, fact, .. } => {
+                if let Some(hold) = hold(id) {
+                    self.event(now, hold, fact, 0);
+                }
+            }
             FrameSummary::Progress {
                 id,
                 behind_ms,
@@ -622,7 +629,19 @@ impl Oracle {
             outcome,
             reason,
         });
+        // A station admits a job first, and answers when it has found a worker or has given up.
+        let run = &self.runs[self.lines[conn].run];
+        let was_held = run.has_jobs
+            && expected == Expected::Admitted
+            && self.publications[number as usize].one;
         let right = match reason {
+            Some(PublishRefusal::Draining) if was_held => run.draining,
+            Some(
+                PublishRefusal::QueueFull
+                | PublishRefusal::TooLarge
+                | PublishRefusal::Unconfirmed
+                | PublishRefusal::WorkerRefused,
+            ) if was_held => true,
             None => matches!(expected, Expected::Admitted | Expected::Expired),
             Some(PublishRefusal::Expired | PublishRefusal::NotYetValid) => {
                 matches!(expected, Expected::OutOfDate | Expected::Expired)

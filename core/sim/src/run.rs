@@ -26,6 +26,7 @@ use super::keys::Keys;
 use super::link_progress::LinkProgress;
 use super::lookups::Lookups;
 use super::net::{Kind, Net};
+use super::offer_audit::OfferAudit;
 use super::oracle::Oracle;
 use super::plan::{Fault, Op, Plan, SubscriptionPlan};
 use super::report::Tally;
@@ -43,6 +44,7 @@ pub(super) enum StreamItem {
 #[derive(Debug)]
 pub(super) struct Sub {
     pub(super) wanted: SubscriptionPlan,
+    pub(super) is_worker: bool,
     pub(super) client_run: usize,
     pub(super) upstream: usize,
     pub(super) inbox: usize,
@@ -132,6 +134,7 @@ pub(super) struct Run {
     pub(super) net: Net,
     pub(super) oracle: Oracle,
     pub(super) credit: CreditAudit,
+    pub(super) offers: OfferAudit,
     /// By connection.
     pub(super) progress: BTreeMap<usize, LinkProgress>,
     pub(super) nodes: Vec<NodeState>,
@@ -187,6 +190,7 @@ impl Run {
         let mut run = Self {
             oracle: Oracle::default(),
             credit: CreditAudit::default(),
+            offers: OfferAudit::default(),
             progress: BTreeMap::new(),
             net,
             nodes: Vec::new(),

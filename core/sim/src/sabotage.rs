@@ -73,6 +73,8 @@ pub enum Sabotage {
     DropTwice,
     /// A station sends one event more than its credit allows.
     Overdraw,
+    /// A worker takes a job, and does not deliver it.
+    DropJob,
 }
 
 impl Sabotage {
@@ -103,6 +105,7 @@ impl Sabotage {
         Self::CommitUntold,
         Self::DropTwice,
         Self::Overdraw,
+        Self::DropJob,
     ];
 }
 
@@ -151,7 +154,7 @@ impl Saboteur {
 
     fn fact(&mut self, stream: usize, fact: tidings::Delivery) -> [Option<Item>; 2] {
         let bug = |saboteur: &mut Self, bug| !fact.anycast() && saboteur.triggers(bug);
-        if bug(self, Sabotage::DropFact) {
+        if bug(self, Sabotage::DropFact) || fact.anycast() && self.triggers(Sabotage::DropJob) {
             return [None, None];
         }
         if bug(self, Sabotage::DeliverTwice) {

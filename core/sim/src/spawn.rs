@@ -1,6 +1,6 @@
 //! Configures, starts and restarts the hosts of a plan.
 
-use tidings::internal::sim::set_credit;
+use tidings::internal::sim::{set_credit, set_jobs};
 use tidings::wire::SKEW_MS;
 use tidings::{ClientConfig, ClientLimits, StationConfig, StationLimits, Verification};
 
@@ -126,15 +126,22 @@ impl Run {
             .station_config(station)
             .limits(limits)
             .batch_signatures(self.station_takes_batches(station));
-        let mut draw = Draw(rng(self.plan.seed, &alloc::format!("credit {station}")));
-        set_credit(
-            &mut config,
-            !(self.options.without_credit || draw.once_in(5)),
-        );
+        set_credit(&mut config, self.has_credit(station));
+        set_jobs(&mut config, self.has_jobs(station));
         match self.small_limits {
             Some(_) => config.max_frame(MAX_FRAME),
             None => config,
         }
+    }
+
+    fn has_credit(&self, station: usize) -> bool {
+        let mut draw = Draw(rng(self.plan.seed, &alloc::format!("credit {station}")));
+        !(self.options.without_credit || draw.once_in(5))
+    }
+
+    fn has_jobs(&self, station: usize) -> bool {
+        let mut draw = Draw(rng(self.plan.seed, &alloc::format!("jobs {station}")));
+        self.has_credit(station) && !(self.options.without_jobs || draw.once_in(8))
     }
 
     pub(super) fn client_limits(&self, node: usize) -> ClientLimits {
@@ -246,6 +253,7 @@ impl Run {
         self.oracle.current[host] = state.run;
         self.oracle.runs.push(StationRun {
             station,
+            has_jobs: self.has_jobs(station),
             ..StationRun::default()
         });
         let now = self.net.true_time();

@@ -172,6 +172,8 @@ pub(super) fn hash_frame(hash: &mut super::hash::Hash, note: &FrameSummary) {
         FrameSummary::CaughtUp { id } => [17, id, 0, 0, 0],
         // The size of a publication depends on the key profile.
         FrameSummary::Credit { id, limits } => [18, id, limits.items, 0, 0],
+        FrameSummary::Job { id, step } => [19, id, step as u64, 0, 0],
+        FrameSummary::Offer { id, ask, fact } => [20, id, fact.number.into(), fact.seq, ask],
     };
     words.iter().for_each(|word| hash.word(*word));
 }
@@ -243,6 +245,10 @@ pub(super) fn describe_frame(note: &FrameSummary) -> String {
             alloc::format!("subscribed {id} at {offset}, {resume:?}")
         }
         FrameSummary::Unsubscribe { id } => alloc::format!("unsubscribe {id}"),
+        FrameSummary::Job { id, step } => alloc::format!("job {id}: {step:?}"),
+        FrameSummary::Offer { id, ask, fact } => {
+            alloc::format!("job_offer {id}: #{} for request {ask}", fact.number)
+        }
         FrameSummary::Goodbye(reason) => alloc::format!("goodbye {reason}"),
         FrameSummary::Other(frame_type) => (*frame_type).into(),
         other => alloc::format!("{other:?}"),

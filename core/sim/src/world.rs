@@ -25,6 +25,7 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use tidings::code::HandshakeRefusal;
+use tidings::internal::sim::set_jobs;
 use tidings::{
     ClientConfig, Duration, Instant, LinkError, LinkState, Now, Station, StationConfig, soonest,
 };
@@ -41,6 +42,7 @@ use super::credit_audit::CreditAudit;
 use super::findings::Findings;
 use super::keys::Keys;
 use super::net::{Kind, Liar, Net, Observation};
+use super::offer_audit::OfferAudit;
 use super::{Fault, Options, Outcomes, Tally};
 
 /// The longest wait of [`World::wait_for`], in seconds.
@@ -60,6 +62,7 @@ pub(super) struct World<'a> {
     processes: Processes,
     outboxes: Outboxes,
     credit: CreditAudit,
+    offers: OfferAudit,
     found: Findings,
     pub(super) history: History,
 }
@@ -80,6 +83,7 @@ impl<'a> World<'a> {
             processes: Processes::default(),
             outboxes: Outboxes::new(scenario, keys.node_id(0)),
             credit: CreditAudit::default(),
+            offers: OfferAudit::default(),
             found: Findings::default(),
             history: History::new(scenario, &keys, tally, options.trace),
             keys,
@@ -139,6 +143,7 @@ impl<'a> World<'a> {
             .limits(plan.limits.clone())
             .batch_signatures(plan.batches);
         let mut config = self.stores.configure(station, config);
+        set_jobs(&mut config, plan.has_jobs);
         if scenario.has_backbone() {
             return config;
         }
@@ -302,6 +307,9 @@ impl<'a> World<'a> {
                 && let Err(how) = self.credit.observe(&seen, &self.net.saboteur)
             {
                 self.found.add("credit", || how);
+            }
+            if let Err(how) = self.offers.observe(&seen) {
+                self.found.add("offers", || how);
             }
             match seen {
                 Observation::Readable { host, .. } => {

@@ -84,6 +84,11 @@ pub fn set_credit(config: &mut StationConfig, has_credit: bool) {
     config.has_credit = has_credit;
 }
 
+/// Sets whether a station has the capability for jobs.
+pub fn set_jobs(config: &mut StationConfig, has_jobs: bool) {
+    config.has_jobs = has_jobs;
+}
+
 /// Issues ids of links as a machine does, for a peer that stands in for one.
 #[derive(Debug)]
 pub struct LinkTable<T>(Arena<LinkId, T>);

@@ -35,6 +35,7 @@ fn each_rule_detects_its_bug() {
         (Sabotage::DeliverTwice, "once"),
         (Sabotage::SwapTwo, "order"),
         (Sabotage::DropEvent, "cause"),
+        (Sabotage::DropJob, "jobs"),
     ] {
         let seed = caught_with(&backbone(Some(sabotage)), &[rule]);
         assert_eq!(run(seed, &backbone(None)).broken, [], "seed {seed}");

@@ -52,6 +52,11 @@ fn detects_a_lost_fact() {
 }
 
 #[test]
+fn detects_a_lost_job() {
+    caught(Sabotage::DropJob, &["jobs"]);
+}
+
+#[test]
 fn detects_a_duplicate_delivery() {
     caught(Sabotage::DeliverTwice, &["once"]);
 }

@@ -12,6 +12,13 @@ fn mesh(sabotage: Option<Sabotage>) -> Options {
     options
 }
 
+/// These stations push jobs to their peers, as all stations push calls.
+fn pushing(sabotage: Option<Sabotage>) -> Options {
+    let mut options = mesh(sabotage);
+    options.without_jobs = true;
+    options
+}
+
 #[test]
 fn first_seeds_pass_and_contain_every_mesh_fault() {
     let mut tally = Tally::default();
@@ -53,7 +60,7 @@ fn each_rule_detects_its_bug() {
         (Sabotage::SwapTwo, "order"),
         // An event that is lost between connected peers causes a gap that no fault explains.
         (Sabotage::DropEvent, "cause"),
-        (Sabotage::DropEvent, "anycast"),
+        (Sabotage::DropJob, "jobs"),
         (Sabotage::SettleNever, "tickets"),
         (Sabotage::Leak, "memory"),
         (Sabotage::StandingDeadline, "deadlines"),
@@ -61,6 +68,12 @@ fn each_rule_detects_its_bug() {
         let seed = caught_with(&mesh(Some(sabotage)), &[rule]);
         assert_eq!(run(seed, &mesh(None)).broken, [], "seed {seed}");
     }
+}
+
+#[test]
+fn the_loss_of_a_pushed_job_is_detected() {
+    let seed = caught_with(&pushing(Some(Sabotage::DropEvent)), &["anycast"]);
+    assert_eq!(run(seed, &pushing(None)).broken, [], "seed {seed}");
 }
 
 #[test]
@@ -89,7 +102,7 @@ fn an_anycast_waits_until_all_peers_know_a_new_worker() {
         "n0 < s0 subscribed",
         "q0 #1 ",
     ];
-    passes_through(mesh(None), 1153, &[7, 13], &steps);
+    passes_through(pushing(None), 1153, &[7, 13], &steps);
 }
 
 #[test]
@@ -102,7 +115,7 @@ fn an_anycast_does_not_block_the_ack_of_a_changed_claim() {
         "q1 #4 ",
         "s1 < s0 interest_ack",
     ];
-    passes_through(mesh(None), 11085, &[3, 4, 8], &steps);
+    passes_through(pushing(None), 11085, &[3, 4, 8], &steps);
 }
 
 #[test]
@@ -115,7 +128,7 @@ fn an_anycast_for_a_departed_worker_does_not_block_the_ack_of_a_new_claim() {
         "s2 < s1 interest_ack",
         "n1 < s2 subscribed",
     ];
-    passes_through(mesh(None), 20807, &[1, 4, 5, 8], &steps);
+    passes_through(pushing(None), 20807, &[1, 4, 5, 8], &steps);
 }
 
 #[test]

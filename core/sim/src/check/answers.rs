@@ -6,7 +6,7 @@ use tidings::code::{OutcomeCode, PublishRefusal};
 
 use super::Findings;
 use crate::oracle::StationAnswer;
-use crate::run::Run;
+use crate::run::{End, Run, StreamItem};
 
 impl Run {
     pub(super) fn check_answers(&self, found: &mut Findings) {
@@ -21,7 +21,7 @@ impl Run {
                 && !self.may_refuse(station, number, reason)
             {
                 found.add("answers", || {
-                    format!("s{station} refused #{number} as {reason}, but that limit is large")
+                    format!("s{station} refused #{number} as {reason}, but nothing explains that")
                 });
             }
         }
@@ -42,7 +42,25 @@ impl Run {
         })
     }
 
-    /// Whether the station's limits explain a refusal. The oracle checks all other reasons.
+    /// Whether a worker that was offered a job has excluded its publisher, or has reported a loss.
+    /// One that was killed may not have reported it yet.
+    fn may_drop_job(&self, number: u32) -> bool {
+        let key = self.oracle.publications[number as usize].key;
+        self.subs.iter().enumerate().any(|(index, sub)| {
+            let is_loss = |(_, told): &_| matches!(told, StreamItem::Notice(it) if it.is_loss());
+            sub.is_worker
+                && self.arrivals(index).contains_key(&number)
+                && (sub
+                    .wanted
+                    .sources
+                    .is_some_and(|bits| bits & (1 << key) == 0)
+                    || self.is_refused(index, number)
+                    || sub.items.iter().any(is_loss)
+                    || matches!(sub.ended, Some((_, End::Crash))))
+        })
+    }
+
+    /// Whether the station's limits or a worker explain a refusal. The oracle checks all other reasons.
     fn may_refuse(&self, station: usize, number: u32, reason: PublishRefusal) -> bool {
         let limits = self.station_limits(station);
         let anycast = self.oracle.publications[number as usize].one;
@@ -52,6 +70,7 @@ impl Run {
             PublishRefusal::TooLarge => anycast || limits.publication_bytes < 512,
             PublishRefusal::TopicsFull => limits.topics < usize::from(self.plan.topics.count()),
             PublishRefusal::QueueFull => anycast,
+            PublishRefusal::WorkerRefused => self.may_drop_job(number),
             _ => true,
         }
     }

@@ -7,7 +7,7 @@ use tidings::Notice;
 use tidings::inbound::lane::Mode;
 
 use super::{Findings, Sequence, StreamSummary, describe};
-use crate::run::{End, Run, StreamItem};
+use crate::run::{End, Run};
 
 impl Run {
     /// Checks that each delivered publication was requested and is delivered once.
@@ -34,27 +34,6 @@ impl Run {
                 found.add("unwanted", || {
                     format!("q{sub} got #{number}, which it did not ask for")
                 });
-            }
-        }
-    }
-
-    /// Checks that an anycast publication reaches at most one subscriber.
-    pub(super) fn check_anycast(&self, found: &mut Findings) {
-        let mut seen = BTreeMap::new();
-        for (index, sub) in self.subs.iter().enumerate() {
-            for (_, told) in &sub.items {
-                if let StreamItem::Fact { number, .. } = told
-                    && self
-                        .oracle
-                        .publications
-                        .get(*number as usize)
-                        .is_some_and(|made| made.one)
-                    && let Some(first) = seen.insert(*number, index)
-                {
-                    found.add("once", || {
-                        format!("anycast #{number} went to q{first} and q{index}")
-                    });
-                }
             }
         }
     }

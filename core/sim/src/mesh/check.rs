@@ -8,7 +8,8 @@
 //!   only after the log has lost entries.
 //! - `stored`: on a backbone, a station answers `routed` only for what the log has stored.
 //! - `once`, `order`, `unwanted`, `tickets`: as without a mesh.
-//! - `anycast`: a routed anycast reaches a worker, unless a fault explains its loss.
+//! - `jobs`: a routed job reaches a worker, a refused one none, and an `unknown` needs a fault.
+//! - `anycast`: if a station lacks the capability for jobs, a fault may explain the loss of one.
 //! - `hop`: a station forwards only what its own nodes submitted, once per link.
 //! - `liveness`: after the faults, all links return and new publications arrive.
 
@@ -17,7 +18,7 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use tidings::code::GapReason;
-use tidings::{Duration, Instant, Notice};
+use tidings::{Duration, Instant, Notice, Outcome};
 
 use super::disruptions::Disruptions;
 use crate::START;
@@ -72,6 +73,7 @@ impl Checker<'_> {
 
     fn wants(&self, sub: &Stream, made: &Publication) -> bool {
         self.scenario.topics.matches(sub.plan.filter, made.topic)
+            && (!made.one || self.scenario.workers.contains(&sub.plan.node))
     }
 
     fn is_spared(&self, node: usize) -> bool {
@@ -260,13 +262,34 @@ impl Checker<'_> {
         })
     }
 
+    /// Compares the outcome of a job with the number of workers that got it.
+    fn check_job(&self, number: usize, got: usize, found: &mut Findings) {
+        let made = &self.history.publications[number];
+        if got > 1 {
+            found.add("once", || format!("job #{number} reached {got} workers"));
+        }
+        let Some(&(at, outcome)) = made.outcomes.first() else {
+            return;
+        };
+        let is_true = match outcome {
+            Outcome::Routed { .. } => {
+                got > 0 || self.scenario.stations.iter().any(|it| !it.has_jobs)
+            }
+            Outcome::Unknown => self.disruptions.may_break_link(made.at, at),
+            _ => got == 0,
+        };
+        if !is_true {
+            found.add("jobs", || {
+                format!("job #{number} was settled {outcome:?}, and reached {got} workers")
+            });
+        }
+    }
+
     /// Checks the number of subscriptions that got a publication.
     fn check_receivers(&self, number: usize, got: usize, recovered: Instant, found: &mut Findings) {
         let made = &self.history.publications[number];
-        if made.one && got > 1 {
-            found.add("once", || {
-                format!("anycast #{number} reached {got} workers")
-            });
+        if made.one {
+            self.check_job(number, got, found);
         }
         let Some(&(origin, at)) = made
             .admitted
@@ -308,10 +331,13 @@ fn is_in_log(made: &Publication) -> bool {
 
 fn check_hops(number: usize, made: &Publication, found: &mut Findings) {
     let mut links = BTreeSet::new();
-    for (conn, from) in &made.forwarded {
+    let senders = made.forwarded.iter().map(|(_, from)| from);
+    for from in senders.chain(&made.offered_by) {
         if !made.is_admitted_by(*from) {
             found.add("hop", || format!("s{from} forwarded #{number} from a peer"));
         }
+    }
+    for (conn, from) in &made.forwarded {
         if !links.insert((conn, from)) {
             found.add("hop", || {
                 format!("s{from} sent #{number} twice on link {conn}")

@@ -52,6 +52,8 @@ pub(super) struct Disruptions {
     restarts: Vec<(usize, Instant)>,
     /// The stations whose path to the external log has stalled.
     stalled: Vec<usize>,
+    /// The periods in which a station was down, asleep or stalled. Both hosts are that station.
+    absences: Vec<Outage>,
     /// When the external log first lost entries.
     log_changed: Option<Instant>,
 }
@@ -68,7 +70,27 @@ impl Disruptions {
         all.find(|outage| outage.is_between(hosts) && outage.affects(now))
     }
 
+    fn record_absence(&mut self, from: Instant, op: Op) {
+        match op {
+            Op::Crash(station, _)
+            | Op::Drain(station)
+            | Op::Suspend(station, _)
+            | Op::Log(LogOp::Stall(station)) => {
+                let (hosts, to) = ([station; 2], None);
+                self.absences.push(Outage { hosts, from, to });
+            }
+            Op::Restart(station) | Op::Wake(station) | Op::Log(LogOp::Continue(station)) => {
+                let mut open = self.absences.iter_mut().filter(|it| it.to.is_none());
+                if let Some(absence) = open.find(|it| it.hosts[0] == station) {
+                    absence.to = Some(from);
+                }
+            }
+            _ => {}
+        }
+    }
+
     fn record(&mut self, now: Instant, op: Op) {
+        self.record_absence(now, op);
         match op {
             Op::Cut(hosts, after) => self.degrade(now, hosts, Some(now.saturating_add(after))),
             Op::Set(hosts, Condition::Normal) => {
@@ -129,6 +151,12 @@ impl Disruptions {
     pub(super) fn is_down(&self, hosts: Pair, at: Instant) -> bool {
         let mut all = self.outages.iter();
         at < STARTUP || all.any(|o| o.is_between(hosts) && o.affects(at))
+    }
+
+    /// Whether any link may have broken or fallen silent between `from` and `to`.
+    pub(super) fn may_break_link(&self, from: Instant, to: Instant) -> bool {
+        let mut all = (self.outages.iter().chain(&self.removals)).chain(&self.absences);
+        all.any(|fault| fault.affects(from) || (from..=to).contains(&fault.from))
     }
 
     /// Whether the external log had lost entries by `at`.

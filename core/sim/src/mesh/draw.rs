@@ -77,6 +77,17 @@ impl Scenario {
         self.ttl = Some(Duration::from_secs(3600));
     }
 
+    /// In most seeds, every reader is a worker, and every station has the capability for jobs.
+    pub(super) fn draw_workers(&mut self, without_jobs: bool) {
+        let draw = &mut Draw(rng(self.seed, "mesh jobs"));
+        let (has_readers, is_mixed) = (draw.once_in(3), draw.once_in(5));
+        let nodes = 0..self.nodes.len();
+        self.workers = nodes.filter(|_| !has_readers || draw.once_in(2)).collect();
+        for plan in &mut self.stations {
+            plan.has_jobs = !without_jobs && (!is_mixed || draw.once_in(2));
+        }
+    }
+
     /// Gives most hosts the capability `batch`, and starts each subscription amid batches. On a
     /// backbone, all hosts need the capability.
     pub(super) fn add_batches(&mut self) {

@@ -369,7 +369,8 @@ impl Net {
             if let Some(liar) = &mut self.liar {
                 bytes = liar.rewrite(hosts[1 - side], bytes);
             }
-            // Reports on the link itself draw no jitter, so they leave the draws of a seed alone.
+            // Reports on the link itself and the steps of workers draw no jitter, so they leave the
+            // draws of a seed alone.
             let mut has_jitter = self.watch.is_none();
             if let Some((topics, profile)) = &self.watch {
                 let since = pipe.behind.unwrap_or(self.now);
@@ -389,8 +390,10 @@ impl Net {
                     {
                         *reader = reader_of(client, io.link(), *id);
                     }
-                    has_jitter |=
-                        !matches!(notes[0], FrameSummary::Other("received" | "keepalive"));
+                    has_jitter |= !matches!(
+                        notes[0],
+                        FrameSummary::Other("received" | "keepalive") | FrameSummary::Job { .. }
+                    );
                     let wrote = |note| Observation::Wrote {
                         conn: index,
                         side,

@@ -45,6 +45,8 @@ pub(crate) struct Publication {
     pub(crate) witnesses: Vec<(usize, Instant)>,
     /// The connection and the sender of each copy between stations.
     pub(crate) forwarded: Vec<(usize, usize)>,
+    /// Each station that has offered this job to a peer, which it may do repeatedly.
+    pub(crate) offered_by: Vec<usize>,
     /// When its publisher got the first `routed`. The outcome also waits for the other stations.
     routed: Option<Instant>,
     pub(crate) outcomes: Vec<(Instant, Outcome)>,
@@ -66,6 +68,7 @@ impl Publication {
             stored: Vec::new(),
             witnesses: Vec::new(),
             forwarded: Vec::new(),
+            offered_by: Vec::new(),
             routed: None,
             outcomes: Vec::new(),
         }
@@ -353,6 +356,11 @@ impl History {
                 let made = &mut self.publications[fact.number as usize];
                 made.forwarded.push((conn, from));
             }
+            ([Name::Station(from), Name::Station(_)], FrameSummary::Publish { fact, .. }) => {
+                self.publications[fact.number as usize]
+                    .offered_by
+                    .push(from);
+            }
             _ => {}
         }
     }
@@ -375,7 +383,9 @@ impl History {
             self.trace.line(now, by, line);
         }
         match (by, frame) {
-            (Name::Station(station), FrameSummary::Publish { fact, refused, .. }) if !refused => {
+            (Name::Station(station), FrameSummary::Publish { fact, refused, .. })
+                if !refused && matches!(from, Name::Node(_)) =>
+            {
                 let made = &mut self.publications[fact.number as usize];
                 made.place = Some((fact.epoch, fact.seq));
                 if made.one || !self.has_backbone {

@@ -26,6 +26,8 @@ pub(crate) struct Scenario {
     pub(crate) publishers: usize,
     /// The readers that [`Op::StartReader`] starts. [`Op::Subscribe`] adds further ones.
     pub(crate) readers: Vec<ReaderPlan>,
+    /// The nodes whose readers are workers. Only the readers of other nodes share anything.
+    pub(crate) workers: Vec<usize>,
     /// Each host's part of the one-way delay.
     pub(crate) delays: Vec<Duration>,
     pub(crate) resend_for: Option<Duration>,
@@ -68,6 +70,7 @@ impl Scenario {
             }),
             publishers: 0,
             readers: Vec::new(),
+            workers: Vec::new(),
             delays: Vec::new(),
             resend_for: None,
             ttl: None,
@@ -136,6 +139,8 @@ pub(crate) struct StationPlan {
     /// The offset of the wall clock, in milliseconds.
     pub(crate) skew: i64,
     pub(crate) batches: bool,
+    /// Whether it has the capability for jobs.
+    pub(crate) has_jobs: bool,
     /// The longest time that a disk takes for a request.
     pub(crate) store_ms: u64,
     pub(crate) store_work: u64,
@@ -148,6 +153,7 @@ impl Default for StationPlan {
             interest_interval: Duration::from_millis(50),
             skew: 0,
             batches: false,
+            has_jobs: true,
             store_ms: 0,
             store_work: 1,
             limits: with_defaults!(StationLimits {
