@@ -1,5 +1,7 @@
 //! Runs the external log of a scenario and the driver of each station.
 
+use alloc::collections::BTreeMap;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use tidings::backbone::{Entry, Event};
@@ -13,6 +15,26 @@ use crate::generate::rng;
 use crate::keys::Keys;
 use crate::net::Net;
 
+/// How long a driver waits for the reply to a job, as that of NATS does.
+const JOB_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Whether a subscriber has got an anycast.
+type Reply = Result<bool, PublishRefusal>;
+
+/// A job that another station holds for a worker.
+#[derive(Debug)]
+struct Held {
+    id: u64,
+    deadline: Instant,
+    reply: Option<Reply>,
+}
+
+impl Held {
+    fn has_ended(&self, now: Instant) -> bool {
+        self.reply.is_some() || self.deadline <= now
+    }
+}
+
 /// The path between one station and the log.
 #[derive(Debug, Default)]
 struct Path {
@@ -23,6 +45,10 @@ struct Path {
     due: Option<Instant>,
     is_stalled: bool,
     is_follower_stalled: bool,
+    /// Without that capability, the station pushes the jobs of other stations too.
+    has_jobs: bool,
+    /// The jobs that it has forwarded, by the address for their replies.
+    held: BTreeMap<String, Held>,
 }
 
 /// The entries that a rollback has removed.
@@ -38,20 +64,23 @@ pub(crate) struct Rollback {
 pub(super) struct Backbone {
     log: ExternalLog,
     paths: Vec<Path>,
+    last_address: u64,
 }
 
 impl Backbone {
     pub(super) fn new(scenario: &Scenario) -> Self {
         let mut log = ExternalLog::new(Keys::realm(), 0);
         log.rng = rng(scenario.seed, "log");
-        let delays = &scenario.delays[..scenario.stations.len()];
-        let paths = delays.iter().map(|&delay| Path {
+        let stations = scenario.stations.iter().zip(&scenario.delays);
+        let paths = stations.map(|(plan, &delay)| Path {
             delay,
+            has_jobs: plan.has_jobs,
             ..Path::default()
         });
         Self {
             log,
             paths: paths.collect(),
+            last_address: 0,
         }
     }
 
@@ -69,6 +98,7 @@ impl Backbone {
     pub(super) fn stop(&mut self, host: usize) {
         if let Some(path) = self.paths.get_mut(host) {
             path.driver = LogDriver::default();
+            path.held.clear();
         }
     }
 
@@ -104,11 +134,15 @@ impl Backbone {
             let has_work = station.is_some_and(|station| {
                 path.driver.poll(station)
                     || !path.is_follower_stalled && path.driver.is_behind(&self.log)
+                    || path.held.values().any(|job| job.has_ended(now))
             });
             let due = path.due.unwrap_or_else(|| now.saturating_add(path.delay));
             path.due = has_work.then_some(due);
         }
-        self.paths.iter().map(|path| path.due).fold(None, soonest)
+        let held = self.paths.iter().flat_map(|path| path.held.values());
+        let deadlines = held.map(|job| Some(job.deadline).filter(|at| *at > now));
+        let steps = self.paths.iter().map(|path| path.due);
+        steps.chain(deadlines).fold(None, soonest)
     }
 
     /// Runs the drivers that are due. Returns the new entries, each with the station that wrote it.
@@ -130,17 +164,46 @@ impl Backbone {
                 entry.stored_at = Clock::default().now(true_time).wall;
                 stored.push((index, entry.clone()));
             }
-            for (id, bytes) in core::mem::take(&mut path.driver.forwards) {
-                let result = Some(self.forward(net, &bytes));
-                let station = net.at_station(index);
-                station.handle_backbone(now, Event::Forwarded { id, result });
-            }
+            self.carry_anycasts(net, index);
         }
         stored
     }
 
-    /// Offers an anycast publication to the reachable stations that have an interest, in turn.
-    fn forward(&mut self, net: &mut Net, object: &[u8]) -> Result<bool, PublishRefusal> {
+    /// Passes on what one station has forwarded or replied, and gives it the results that it awaits.
+    fn carry_anycasts(&mut self, net: &mut Net, index: usize) {
+        let (true_time, now) = (net.true_time(), net.now_of(index));
+        for (to, reply) in core::mem::take(&mut self.paths[index].driver.replies) {
+            if let Some(job) = self.paths.iter_mut().find_map(|it| it.held.get_mut(&to)) {
+                job.reply = Some(reply);
+            }
+        }
+        let held = &mut self.paths[index].held;
+        for (_, job) in held.extract_if(.., |_, job| job.has_ended(true_time)) {
+            let (id, result) = (job.id, job.reply);
+            (net.at_station(index)).handle_backbone(now, Event::Forwarded { id, result });
+        }
+        for (id, bytes) in core::mem::take(&mut self.paths[index].driver.forwards) {
+            self.last_address += 1;
+            let address = self.last_address.to_string();
+            let is_job = net.at_station(index).forwards_job(id);
+            let result = self.forward(net, &bytes, is_job.then_some(&*address));
+            if result.is_some() {
+                (net.at_station(index)).handle_backbone(now, Event::Forwarded { id, result });
+            } else {
+                let (deadline, reply) = (true_time.saturating_add(JOB_TIMEOUT), None);
+                let job = Held {
+                    id,
+                    deadline,
+                    reply,
+                };
+                self.paths[index].held.insert(address, job);
+            }
+        }
+    }
+
+    /// Offers an anycast to the reachable stations that have an interest, in turn. A job has an
+    /// address for its reply, and `None` means that a station holds it.
+    fn forward(&mut self, net: &mut Net, object: &[u8], reply_to: Option<&str>) -> Option<Reply> {
         let count = self.paths.len();
         let first = self.log.rng.below(count as u64) as usize;
         let mut result = Ok(false);
@@ -150,12 +213,17 @@ impl Backbone {
                 continue;
             }
             let now = net.now_of(index);
-            match net.at_station(index).accept_anycast(now, object) {
-                Ok(true) => return Ok(true),
+            let reply = match reply_to.filter(|_| path.has_jobs) {
+                Some(address) => net.at_station(index).offer_job(now, object, address)?,
+                None => net.at_station(index).accept_anycast(now, object),
+            };
+            match reply {
                 Ok(false) => {}
-                refused => result = refused,
+                // The station itself finds the next place for a job that comes back.
+                Err(_) if reply_to.is_none() => result = reply,
+                _ => return Some(reply),
             }
         }
-        result
+        Some(result)
     }
 }
