@@ -54,7 +54,7 @@ fn busy_workers_hold_up_no_other_fact_and_fill_no_memory() {
         let most = |seconds: &[usize]| seconds.iter().max().copied().unwrap();
         let (early, late) = (most(&usage[..30]), most(&usage[30..]));
         assert!(late < early + 30 * 1000, "{usage:?}");
-        let names_cause = |report: &String| report.contains("workers are busy");
+        let names_cause = |report: &String| report == "publication_delayed: queue_full";
         assert!(pool.reports.iter().any(names_cause), "{:?}", pool.reports);
         pool.job_time = Duration::ZERO;
         pool.assert_each_job_runs_once(120 * SECOND);
