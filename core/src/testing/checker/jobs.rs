@@ -159,7 +159,7 @@ impl Judge<'_> {
             _ => false,
         };
         reader.request.as_ref().is_some_and(|request| {
-            request.is_worker
+            request.worker.is_some()
                 && topic::matches(&request.filter, &fact.of.topic)
                 && (!World::may_want(request, fact)
                     || !world.must_admit(request, fact, at.date)
