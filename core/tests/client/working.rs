@@ -244,7 +244,7 @@ fn a_job_follows_the_queued_facts_and_can_be_committed() {
 fn a_worker_shares_its_subscription_with_nobody() {
     let mut node = waiting(1, open());
     node.client.subscribe(at(0), open().worker()).unwrap();
-    assert_eq!(node.told(0), ["subscribe_worker"]);
+    assert_eq!(node.told(0), ["subscribe"]);
 }
 
 #[test]

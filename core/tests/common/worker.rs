@@ -18,7 +18,7 @@ impl Node {
         let answer = |n| {
             let key = signer(100 + u64::from(n));
             Far::answer_as(&mut client, at(0), key, StationRef(n), |settings| {
-                settings.capabilities = capability::JOBS | capability::WORKERS;
+                settings.capabilities = capability::JOBS;
             })
         };
         let links = (0..links).map(answer).collect();
