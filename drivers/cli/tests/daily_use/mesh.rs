@@ -60,10 +60,10 @@ fn workers_at_two_stations_share_jobs_and_the_operator_sees_what_happens() {
     site.start(&format!("pub demo/jobs --one --station {at_a}"))
         .feed(numbers(0, 6))
         .exits(0);
-    assert_eq!(
-        workers.map(|worker| worker.exits(0).out()),
-        ["0\n2\n4\n", "1\n3\n5\n"]
-    );
+    let done = workers.map(|worker| worker.exits(0).out()).concat();
+    let mut done = Vec::from_iter(done.split_inclusive('\n'));
+    done.sort_unstable();
+    assert_eq!(done.concat(), numbers(0, 6));
 
     site.start(&format!("pub demo/typo -m hello --station {at_a}"))
         .exits(0);

@@ -41,15 +41,14 @@ fn a_stalled_standard_error_stops_neither_the_work_nor_the_end() {
 fn a_signal_at_a_full_pipe_is_a_loss_unless_the_next_run_repeats_the_facts() {
     let site = Site::new();
     let line = "x".repeat(999) + "\n";
-    for (flags, publish_flags, code) in [
-        ("--count 70", "", 1),
-        ("--count 200", "", 1),
-        ("--resume positions", "", 0),
-        ("--worker --resume anycast", "--one", 1),
+    for (flags, code) in [
+        ("--count 70", 1),
+        ("--count 200", 1),
+        ("--resume positions", 0),
     ] {
         let (reader, writer) = pipe().unwrap();
         let sub = site.sub_with(flags, |command| command.stdout(writer));
-        site.publish(publish_flags, line.repeat(200)).exits(0);
+        site.publish("", line.repeat(200)).exits(0);
         wait_until(|| ioctl_fionread(&reader).unwrap() > 32_000);
         // A shutdown that had to be forced would exit with 1 and print no ledger.
         sub.stops("-TERM", code)

@@ -33,7 +33,7 @@ pub(crate) struct SubArgs {
     /// over --since and --last
     #[arg(long, value_name = "FILE", group = "origin", value_parser = parse::path_flag())]
     pub(crate) resume: Option<PathBuf>,
-    /// Also take a share of the anycasts of pub --one, which no other subscriber then gets
+    /// Also take the anycasts of pub --one, each once the output has taken the last one
     #[arg(long)]
     pub(crate) worker: bool,
     #[command(flatten)]

@@ -8,10 +8,11 @@ use std::fs::File;
 use std::io::{self, Seek, SeekFrom, Write};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
+use tokio::time::sleep;
 
 use super::journal::{Journal, sync};
 use crate::terminal::blocking::Blocking;
@@ -21,6 +22,9 @@ use crate::terminal::exit::{Failure, write_failure};
 const BUFFER_BYTES: usize = 32 << 10;
 /// Linux writes this many bytes to a pipe either completely or not at all.
 const ATOMIC_PIPE_WRITE: usize = 4096;
+/// The first and the longest pause between two looks at a pipe, which has no event for being read.
+const FIRST_PAUSE: Duration = Duration::from_millis(1);
+const LONGEST_PAUSE: Duration = Duration::from_millis(16);
 /// The most that a pipe holds on macOS and the BSDs, in bytes.
 #[cfg(unix)]
 const PIPE_CAPACITY: u64 = 64 << 10;
@@ -104,7 +108,7 @@ pub(crate) struct Output {
     target: Target,
     /// Bytes passed to the thread.
     flushed: u64,
-    written: Arc<AtomicU64>,
+    written: watch::Receiver<u64>,
 }
 
 impl Output {
@@ -115,8 +119,7 @@ impl Output {
             has_lines,
         } = prepared;
         let (sender, receiver) = mpsc::channel(1);
-        let written = Arc::new(AtomicU64::new(0));
-        let counter = Arc::clone(&written);
+        let (counter, written) = watch::channel(0);
         let writer = match &target {
             Target::File(file) => {
                 let file = Arc::clone(file);
@@ -165,12 +168,29 @@ impl Output {
         true
     }
 
+    /// Like [`Self::flush`], but then also waits until [`Self::taken`] has reached `offset`.
+    pub(crate) async fn flush_until(&mut self, offset: Option<u64>) -> bool {
+        if !self.is_empty() && !self.flush().await {
+            return false;
+        }
+        let Some(offset) = offset else { return true };
+        if self.written.wait_for(|end| *end >= offset).await.is_err() {
+            return false;
+        }
+        let mut pause = FIRST_PAUSE;
+        while self.taken() < offset {
+            sleep(pause).await;
+            pause = LONGEST_PAUSE.min(pause * 2);
+        }
+        true
+    }
+
     pub(crate) fn produced(&self) -> u64 {
         self.flushed + self.buffer.len() as u64
     }
 
     pub(crate) fn written(&self) -> u64 {
-        self.written.load(Ordering::Acquire)
+        *self.written.borrow()
     }
 
     /// A lower bound on the bytes that the reader has taken. It also holds after the reader exits.
@@ -179,8 +199,16 @@ impl Output {
         self.target.consumed(self.written())
     }
 
+    /// The consumed bytes if the system shows those, and otherwise the written ones.
+    pub(crate) fn taken(&self) -> u64 {
+        match self.sees_reader() {
+            true => self.consumed(),
+            false => self.written(),
+        }
+    }
+
     /// Whether [`Self::consumed`] reaches the written bytes once the reader has taken them.
-    pub(crate) fn sees_reader(&self) -> bool {
+    fn sees_reader(&self) -> bool {
         match self.target {
             #[cfg(unix)]
             Target::OpaquePipe => false,
@@ -219,7 +247,7 @@ fn write_file(
     file: &File,
     mut journal: Option<Journal>,
     has_lines: bool,
-    written: &AtomicU64,
+    written: &watch::Sender<u64>,
 ) -> io::Result<()> {
     while let Some(buffer) = buffers.blocking_recv() {
         let start = file.metadata()?.len();
@@ -238,7 +266,7 @@ fn write_file(
         if let Some(journal) = &mut journal {
             journal.end();
         }
-        written.fetch_add(buffer.len() as u64, Ordering::Release);
+        written.send_modify(|end| *end += buffer.len() as u64);
     }
     Ok(())
 }
@@ -276,7 +304,10 @@ fn whole_lines(bytes: &[u8]) -> Option<usize> {
 
 /// Writes whole lines of up to [`ATOMIC_PIPE_WRITE`] bytes at a time. A run that ends while the
 /// pipe is full then leaves no partial line in it, unless the line is longer than that.
-fn write_stream(mut buffers: mpsc::Receiver<Vec<u8>>, written: &AtomicU64) -> io::Result<()> {
+fn write_stream(
+    mut buffers: mpsc::Receiver<Vec<u8>>,
+    written: &watch::Sender<u64>,
+) -> io::Result<()> {
     let mut out = Blocking(io::stdout().lock());
     while let Some(buffer) = buffers.blocking_recv() {
         let mut rest = &buffer[..];
@@ -285,7 +316,7 @@ fn write_stream(mut buffers: mpsc::Receiver<Vec<u8>>, written: &AtomicU64) -> io
             let length = whole_lines(window).unwrap_or(window.len());
             out.write_all(&rest[..length])?;
             out.flush()?;
-            written.fetch_add(length as u64, Ordering::Release);
+            written.send_modify(|end| *end += length as u64);
             rest = &rest[length..];
         }
     }

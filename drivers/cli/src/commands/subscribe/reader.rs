@@ -2,7 +2,8 @@
 //! subscription to the output, and ends the run.
 //!
 //! A slow output fills the reader's queue. The node then withholds credit, so the station stops
-//! sending.
+//! sending. A worker reads nothing until the output has taken its last job, because reading is
+//! what asks for the next one.
 //!
 //! Each item goes to the `Printer`, and to the `Audit`, which counts for the *ledger*, the closing
 //! line of totals. With `--resume`, `Position` saves a position once the output before it has been
@@ -24,7 +25,7 @@ use tidings::{Delivery, Item, Notice, StationRef, SubscriptionStatus};
 use tidings_common::CheckpointFile;
 use tidings_common::node::Driver;
 use tidings_tokio::Node;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::advice::Advice;
 use super::anycasts::Anycasts;
@@ -50,10 +51,6 @@ const DRAIN_TICK: Duration = Duration::from_millis(5);
 const STALL_AFTER_SIGNAL: Duration = Duration::from_millis(400);
 /// With `--resume`, how long to wait for a reader to empty the pipe.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// After a signal, a reader of anycasts goes on until none has come for this time.
-const ANYCAST_PAUSE: Duration = Duration::from_millis(200);
-/// How long it waits for such a pause.
-const ANYCASTS_AFTER_SIGNAL: Duration = Duration::from_secs(1);
 /// The most items that are read at the end to reach a point where a checkpoint is possible.
 const MAX_FINAL_ITEMS: usize = 1 << 16;
 
@@ -66,7 +63,7 @@ pub(super) struct Reader<'a> {
     audit: Audit,
     anycasts: Anycasts,
     position: Position,
-    /// The output offset after the last fact that no later run repeats.
+    /// Without `--resume`, the output offset after the last fact.
     unrepeatable_until: u64,
     refused_by_station: bool,
     /// The stations that have refused the history or the tallies.
@@ -111,10 +108,8 @@ impl<'a> Reader<'a> {
 
     /// Reads until the run ends, then saves the positions and logs the ledger.
     pub(super) async fn run(mut self) -> Result<Exit, Failure> {
-        let (read, is_stopped) = match Shutdown::cancels(self.read()).await {
-            Some(read) => (read, false),
-            None => (self.read_arriving_anycasts().await, true),
-        };
+        let read = Shutdown::cancels(self.read()).await;
+        let (is_stopped, read) = (read.is_none(), read.unwrap_or(Ok(())));
         self.final_checkpoint();
         let status = self.subscription.status();
         self.delayed_for
@@ -127,7 +122,7 @@ impl<'a> Reader<'a> {
         if is_stopped || self.delayed_for.is_some() {
             self.audit_waiting(status.as_ref());
         }
-        self.take_remaining();
+        let unread_jobs = self.take_remaining();
         let saved = self.drain_output().await;
         node::close(&node).await;
         self.audit_unsealed();
@@ -136,8 +131,14 @@ impl<'a> Reader<'a> {
         // Only a resuming run gets the delayed facts later.
         let discarded = discarded || self.delayed_for.is_some() && self.args.resume.is_none();
         self.log_unread();
-        self.anycasts.handle_taken(self.completed());
-        self.anycasts.report().into_iter().for_each(log);
+        // A job in a pipe is safe for as long as the pipe has a reader.
+        self.anycasts.handle_taken(match self.output.is_closed() {
+            true => self.output.taken(),
+            false => self.output.written(),
+        });
+        let lost_jobs = self.anycasts.report(unread_jobs);
+        let discarded = discarded || lost_jobs.is_some();
+        lost_jobs.into_iter().for_each(log);
         let is_cut_short = is_stopped && self.args.history.ends() && !self.is_complete();
         if is_cut_short {
             log("cut short: a signal came before the end of the history. run the command again");
@@ -167,7 +168,9 @@ impl<'a> Reader<'a> {
         let mut tick = std::pin::pin!(sleep_until(Instant::now()));
         while !self.is_complete() {
             self.check_kept()?;
+            let job_end = self.anycasts.awaited();
             let may_read = self.position.save_start(&self.subscription, &self.output)?
+                && job_end.is_none()
                 && !self.output.is_full();
             tokio::select! {
                 biased;
@@ -177,7 +180,6 @@ impl<'a> Reader<'a> {
                     }
                     self.audit_unsealed();
                     self.log_status();
-                    self.anycasts.handle_taken(self.completed());
                     self.progress.show_if_due(self.audit.delivered);
                     self.position.save_at_pace(&self.subscription, &self.output)?;
                     self.check_served()?;
@@ -187,28 +189,15 @@ impl<'a> Reader<'a> {
                     let Ok(Some(item)) = item else { break };
                     self.handle_queued(item);
                 }
-                open = self.output.flush(), if !self.output.is_empty() => {
+                open = self.output.flush_until(job_end),
+                    if !self.output.is_empty() || job_end.is_some() =>
+                {
                     if !open {
                         break;
                     }
+                    job_end.into_iter().for_each(|end| self.anycasts.handle_taken(end));
                     self.log_status();
                 }
-            }
-        }
-        Ok(())
-    }
-
-    /// Reads on after a signal while anycasts arrive, because closing loses those on their way.
-    async fn read_arriving_anycasts(&mut self) -> Result<(), Failure> {
-        let (start, mut printed) = (Instant::now(), 0);
-        while self.anycasts.printed > printed {
-            if start.elapsed() >= ANYCASTS_AFTER_SIGNAL || Shutdown::is_urgent() {
-                log("anycasts are still arriving, so those on their way are lost");
-                break;
-            }
-            printed = self.anycasts.printed;
-            if let Ok(ended) = timeout(ANYCAST_PAUSE, self.read()).await {
-                return ended;
             }
         }
         Ok(())
@@ -224,7 +213,8 @@ impl<'a> Reader<'a> {
             }
             self.handle(item);
             self.position.handle_item(&self.subscription, &self.output);
-            if !(self.position.needs_start() || self.is_complete() || self.output.is_full()) {
+            let is_busy = self.output.is_full() || self.anycasts.awaited().is_some();
+            if !(self.position.needs_start() || self.is_complete() || is_busy) {
                 next = self.queued_item();
             }
         }
@@ -296,7 +286,7 @@ impl<'a> Reader<'a> {
                 self.progress.reached = Some(fact.published_at());
                 self.printer.fact(self.output.buffer(), &fact);
                 self.anycasts.handle_printed(&fact, self.output.produced());
-                if !self.is_repeatable(&fact) {
+                if self.args.resume.is_none() {
                     self.unrepeatable_until = self.output.produced();
                 }
             }
@@ -353,22 +343,25 @@ impl<'a> Reader<'a> {
 
     fn final_checkpoint(&mut self) {
         for _ in 0..MAX_FINAL_ITEMS {
-            if self.position.checkpoint(&self.subscription, &self.output) {
+            // A worker that has its count must not take a job that it would discard.
+            if self.position.checkpoint(&self.subscription, &self.output)
+                || self.args.worker && self.is_complete()
+            {
                 return;
             }
             match self.queued_item() {
                 // The previous checkpoint stands, so the next run repeats some facts.
-                Some(Item::Fact(fact)) if self.is_complete() && !fact.is_conflicting() => {
-                    return self.anycasts.handle_unprinted(&fact);
-                }
+                Some(Item::Fact(fact)) if self.is_complete() && !fact.is_conflicting() => return,
                 Some(item) => self.handle(item),
                 None => return,
             }
         }
     }
 
-    /// Handles the items that were queued when the node closed.
-    fn take_remaining(&mut self) {
+    /// Handles the items that were queued when the node closed. Returns the number of jobs that a
+    /// station has pushed to this run, and that it has not printed.
+    fn take_remaining(&mut self) -> u64 {
+        let mut unread_jobs = self.node.lock_client(|client| client.unread_jobs());
         // With `--resume`, facts after the last checkpoint belong to the next run.
         let is_open = !self.output.is_closed();
         let wants_facts = self.args.resume.is_none() && is_open;
@@ -387,19 +380,20 @@ impl<'a> Reader<'a> {
                 _ => printing,
             };
             if wanted {
+                let is_job = matches!(&item, Item::Fact(fact) if fact.anycast());
+                unread_jobs = unread_jobs.saturating_sub(is_job.into());
                 self.handle(item);
-            } else if let Item::Fact(fact) = &item {
-                self.anycasts.handle_unprinted(fact);
             }
         }
+        unread_jobs
     }
 
     /// The output offset that counts as done: consumed with `--resume` if that can be seen, and
     /// otherwise written.
     fn completed(&self) -> u64 {
         match self.args.resume {
-            Some(_) if self.output.sees_reader() => self.output.consumed(),
-            _ => self.output.written(),
+            Some(_) => self.output.taken(),
+            None => self.output.written(),
         }
     }
 
@@ -444,7 +438,7 @@ impl<'a> Reader<'a> {
         let unread = self.output.produced() - self.completed();
         if unread > 0 {
             let fate = match self.args.resume {
-                Some(_) if self.completed() < self.unrepeatable_until => {
+                Some(_) if self.anycasts.awaited() > Some(self.completed()) => {
                     "the next run repeats them, except for the anycast facts"
                 }
                 Some(_) => "the next run repeats them",
