@@ -50,6 +50,7 @@ impl Failure {
             ErrorKind::File | ErrorKind::InvalidArgument => "invalid_argument",
             ErrorKind::NotAccepted => "not_accepted",
             ErrorKind::Payload => "bad_payload",
+            ErrorKind::PossibleLoss if matches!(error, NodeError::UnreadJobs(_)) => "unread_jobs",
             ErrorKind::PossibleLoss => "possible_loss",
             ErrorKind::Refused => "refused",
             ErrorKind::Unreachable => "unreachable",
@@ -76,6 +77,7 @@ impl Failure {
                 vec![("reason", "wrong_clock".into())]
             }
             NodeError::NoPresence(obstacle) => vec![("reason", obstacle.text().into())],
+            NodeError::UnreadJobs(count) => vec![("count", (*count as f64).into())],
             NodeError::StationRefused(reason) => vec![("reason", reason.text().into())],
             _ => Vec::new(),
         };

@@ -1,7 +1,7 @@
 /** Gives a node its turns: after a call, on a socket's event, at its deadline, and on page events. */
 
 import { closed, messageOf, TidingsError } from "./errors.js";
-import { NextTask, onPageEvents } from "./host.js";
+import { NextTask, nodeProcess, onPageEvents } from "./host.js";
 import * as native from "./native.js";
 import { Sockets, type SocketEvent } from "./sockets.js";
 import type { Link, WebSocketConstructor } from "./types.js";
@@ -9,6 +9,8 @@ import { Waiters, type Attempt } from "./waiters.js";
 
 /** A loop over ready items lets the event loop run this often, so that the links stay up. */
 const YIELD_MS = 20;
+/** How long a job waits for the sockets. One of them may belong to a station that is frozen. */
+const WRITE_MS = 1000;
 
 export class Engine {
   #node: native.Node | undefined;
@@ -92,6 +94,21 @@ export class Engine {
     return result === undefined ? this.#waiters.add(attempt, signal) : result;
   }
 
+  /** Gives the node's output to the sockets now. Unlike a turn, this repeats no attempt. */
+  write(): void {
+    this.#node?.turn(this.#sockets);
+    this.wake();
+  }
+
+  /** Waits until the output has left the process. A browser sends it without the page's thread. */
+  async written(): Promise<void> {
+    const end = performance.now() + WRITE_MS;
+    while (nodeProcess() && this.#sockets.hasBacklog && performance.now() < end) {
+      await new Promise((resolve) => setTimeout(resolve, 1));
+      this.write();
+    }
+  }
+
   /** Polls a step until it has a result, and frees it. */
   async run<T>(step: native.Step, signal?: AbortSignal): Promise<T> {
     this.#steps += 1;
@@ -127,8 +144,9 @@ export class Engine {
       this.#stop();
       return node.free();
     }
-    // A call that has ended may have given credit or have published.
-    if (this.#waiters.retry()) this.wake();
+    // A call that has ended may have given credit or have published, and a worker that still waits
+    // may have asked for a job.
+    if (this.#waiters.retry() || node.hasActions()) this.wake();
     this.#setTimer(this.#steps > 0 ? Math.min(wait, native.tickMs()) : wait);
     for (const listener of this.afterTurn) listener();
   }

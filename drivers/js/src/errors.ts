@@ -23,7 +23,9 @@ export type ErrorCode =
   /** A key, an epoch or a position cannot be read, written or locked. */
   | "store_failed"
   /** No station or distributor has answered in time. Nothing was sent. */
-  | "unreachable";
+  | "unreachable"
+  /** The node has closed with a `count` of accepted jobs that the program has not read. */
+  | "unread_jobs";
 
 /** Every error of the package. Its message names the next step. */
 export class TidingsError extends Error {
@@ -38,6 +40,7 @@ export class TidingsError extends Error {
   /** The number of publications that may or may not have arrived. */
   declare readonly unknown?: number;
   declare readonly text?: string;
+  declare readonly count?: number;
 
   /** @internal */
   constructor(code: ErrorCode, message: string, details: object = {}, cause?: unknown) {

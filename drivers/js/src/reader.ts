@@ -44,7 +44,10 @@ export interface ReadOptions {
   resume?: string | undefined;
   /** Continues from a result of {@link Reader.position}. Pass `null` in the first run. */
   resumeFrom?: Uint8Array | null | undefined;
-  /** Also gets a share of the anycasts. Any other reader gets none. */
+  /**
+   * Also gets jobs, which are anycasts. It asks for one only while a call waits for the next item,
+   * so closing it loses none. Any other reader gets no jobs.
+   */
   worker?: boolean | undefined;
   /** Closes the reader. Its calls then reject with the signal's reason. */
   signal?: AbortSignal | undefined;
@@ -238,6 +241,8 @@ export class Reader<T = Payload>
   async #next(factsOnly: boolean, signal?: AbortSignal): Promise<Fact<T> | Notice | undefined> {
     try {
       const item = await this.#engine.until(() => this.#take(factsOnly), signal);
+      // The reader has taken a job, so neither an abort nor a close may withhold it any more.
+      if (isJob(item)) await this.#engine.written();
       if (item) return item;
       // A reader that resumes stays open for its last commit.
       if (!this.#resumes) await this.close();
@@ -257,8 +262,14 @@ export class Reader<T = Payload>
     if (!this.#reader && this.#isIncomplete) throw closed("node");
     const item = (this.#reader ? this.#reader.take(factsOnly) : null) as Fact<T> | null | undefined;
     if (item === null) this.#isIncomplete = false;
+    // The station must learn that the job is taken before the program can block this thread.
+    if (isJob(item)) this.#engine.write();
     return item;
   }
+}
+
+function isJob(item: object | null | undefined): boolean {
+  return !!(item as Partial<Fact> | null | undefined)?.anycast;
 }
 
 /** The start, as `native.Reader.start` takes it. */

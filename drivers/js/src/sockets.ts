@@ -70,6 +70,10 @@ export class Sockets {
     return this.#sockets[station]?.backlog() ?? 0;
   }
 
+  get hasBacklog(): boolean {
+    return this.#sockets.some((socket) => socket?.backlog());
+  }
+
   allowReading(station: number, isAllowed: boolean): void {
     this.#sockets[station]?.allowReading?.(isAllowed);
   }

@@ -13,8 +13,9 @@ describe("sending", { concurrency: 4 }, () => {
     assert.deepEqual(await node.send("live/a", 1), { routed: false, subscribers: 0 });
     const reader = await node.read("live/a", { sources: "open", worker: true });
     assert.deepEqual(await node.send("live/a", 2), { routed: true, subscribers: 1 });
+    const taken = take(reader, 2);
     await node.send("live/a", 3, { anycast: true, ttl: 60_000 });
-    const facts = (await take(reader, 2)).map((fact) => [fact.payload, fact.anycast]);
+    const facts = (await taken).map((fact) => [fact.payload, fact.anycast]);
     assert.deepEqual(facts.sort(), [
       [2, false],
       [3, true],
