@@ -23,6 +23,7 @@ import_exception!(tidings._errors, PossibleLoss);
 import_exception!(tidings._errors, Refused);
 import_exception!(tidings._errors, TimedOut);
 import_exception!(tidings._errors, Unreachable);
+import_exception!(tidings._errors, UnreadJobs);
 import_exception!(tidings._errors, VerifyError);
 
 pub(crate) const CLOSED: &str = "the node is closed; open a new one";
@@ -83,6 +84,7 @@ pub(crate) fn node_error(error: NodeError, stations: &[String]) -> PyErr {
         (_, NodeError::PossibleLoss(notice)) => {
             PossibleLoss::new_err((text, Notice::new(&notice, stations)))
         }
+        (_, NodeError::UnreadJobs(count)) => UnreadJobs::new_err((text, count)),
         (ErrorKind::Closed, _) => Closed::new_err(CLOSED),
         (ErrorKind::Delayed, _) => Delayed::new_err(text),
         (ErrorKind::File, _) => FileError::new_err(text),

@@ -40,8 +40,10 @@ def test_a_later_run_sends_what_was_stored_without_a_station(nowhere, station, n
         async with tidings.aio.open(station.address, key=key, outbox="box") as online:
             await online.send("demo/t", 2)
             await online.drain(PATIENCE)
-            async with await online.read("demo/t", sources="open", worker=True):
+            async with await online.read("demo/t", sources="open", worker=True) as jobs:
+                job = asyncio.create_task(jobs.next_fact(PATIENCE))
                 assert not (await online.send("demo/t", "now", anycast=True)).stored
+                assert (await job).anycast
 
     asyncio.run(resume())
     assert payloads(history(node)) == [0, 1, 2]

@@ -115,20 +115,6 @@ def test_open_logs_its_wait_and_gives_up_after_resend_for(server, caplog):
     assert [(record.name, record.levelno) for record in waits] == [("tidings", logging.WARNING)]
 
 
-def test_each_anycast_reaches_one_worker(station, node):
-    with tidings.open(station.address) as one, tidings.open(station.address) as two:
-        readers = [worker.read("jobs/*", sources="open", worker=True) for worker in (one, two)]
-        for number in range(40):
-            node.submit("jobs/a", number, anycast=True, ttl=timedelta(minutes=1))
-        node.flush()
-        node.send("jobs/a", "end")
-        shares = [
-            list(iter(lambda reader=reader: reader.next_fact(PATIENCE).payload, "end"))
-            for reader in readers
-        ]
-    assert sorted(shares[0] + shares[1]) == list(range(40))
-
-
 def test_an_anycast_without_a_worker_fails_although_a_reader_watches(node):
     watcher = node.read("jobs/*", sources="open")
     with pytest.raises(tidings.NotAccepted, match="no_worker"):

@@ -33,6 +33,7 @@ from ._errors import (
     Refused,
     TimedOut,
     Unreachable,
+    UnreadJobs,
     VerifyError,
 )
 from ._handles import Link
@@ -86,6 +87,7 @@ __all__ = [
     "Term",
     "TimedOut",
     "Unreachable",
+    "UnreadJobs",
     "VerifyError",
     "aio",
     "create_group_keys",

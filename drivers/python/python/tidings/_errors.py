@@ -90,6 +90,17 @@ class PossibleLoss(Error):
         self.notice = notice
 
 
+class UnreadJobs(Error):
+    """The node has closed with a `count` of accepted jobs that the program has not read.
+
+    That happens only if a station pushes jobs, because it or their sender runs an older release.
+    """
+
+    def __init__(self, message: str, count: int) -> None:
+        super().__init__(message, count)
+        self.count = count
+
+
 class Delayed(Error):
     """Facts have waited five minutes for a key or a lookup. The program may read on.
 
