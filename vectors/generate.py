@@ -24,6 +24,7 @@ import gen_handshake
 import gen_history
 import gen_hub
 import gen_invitations
+import gen_jobs
 import gen_key_history
 import gen_keys
 import gen_links
@@ -92,6 +93,7 @@ FAMILIES = (
     gen_seal_limits.family,
     gen_station.family,
     gen_node.family,
+    gen_jobs.family,
     gen_mesh.family,
     gen_credit.family,
     gen_history.family,

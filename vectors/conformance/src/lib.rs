@@ -51,6 +51,7 @@ families![
     ("hub", traces::hub::run),
     ("ids", wire::ids::run),
     ("invitations", wire::files::invitation),
+    ("jobs", traces::jobs::run),
     ("key_history", traces::key_history::run),
     ("keys", wire::keys::run),
     ("links", traces::links::run),

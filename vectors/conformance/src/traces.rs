@@ -10,6 +10,7 @@ pub(crate) mod continuity;
 pub(crate) mod dedup;
 mod exchange;
 pub(crate) mod hub;
+pub(crate) mod jobs;
 pub(crate) mod key_history;
 pub(crate) mod links;
 pub(crate) mod liveness;

@@ -4,7 +4,7 @@ from functools import partial
 
 import gen_frames
 import gen_presence
-from cast import NOW, REALM, frame
+from cast import NOW, REALM, frame, publication
 from constants import K
 from family import Family
 from model_announcements import ADVERTISED
@@ -33,6 +33,8 @@ LATER_CODES = {
     "closed_10.4_not_permitted": RULES,
     "closed_10.4_not_sealed": RULES,
     "closed_10.17_not_allowed": 8 | TERMS,
+    "closed_10.4_unconfirmed": K.jobs,
+    "closed_10.4_worker_refused": K.jobs,
 }
 # Each frame's bit, and a value for each of its keys.
 EXAMPLES: dict[str, tuple[int, Json]] = {
@@ -61,6 +63,11 @@ EXAMPLES: dict[str, tuple[int, Json]] = {
     "find_presence": (gen_presence.PRESENCE, {"id": 5, "realm": REALM, "cursor": b"opaque"}),
     "presence": (gen_presence.PRESENCE, gen_presence.PAGE),
     "advertised": (ADVERTISED, {}),
+    "job_wanted": (K.jobs, {"id": 1}),
+    "job_taken": (K.jobs, {"id": 1}),
+    "job_returned": (K.jobs, {"id": 1}),
+    "job_refused": (K.jobs, {"id": 1}),
+    "job_offer": (K.jobs, {"id": 1, "ask": 3, "via": "mesh", "publication": publication(one=1)}),
 }
 
 
@@ -91,6 +98,8 @@ def family() -> Family:
         f.accept(name, given(8, "open", enc(answer)), known=True)
     credit_and_history(f)
     workers(f)
+    with_offset = enc(frame("job_offer", **EXAMPLES["job_offer"][1], offset=0))
+    f.refuse("job_offer_with_an_offset", given(K.jobs, "open", with_offset), "unknown_field")
     gen_presence.pages(f, partial(given, gen_presence.PRESENCE, "open"))
     with_activity = gen_presence.PRESENCE | gen_presence.ACTIVITY
     gen_presence.activities(f, partial(given, with_activity, "open"))

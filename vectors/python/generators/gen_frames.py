@@ -107,7 +107,7 @@ def wrong_values(name, good):
     out = [("text", "x"), ("number", 5), ("bytes", b"\x01"), ("array", [1]), ("map", {"x": 1}), ("negative", -1), ("float", 1.0)]
     if type(good) is int:
         out = [one for one in out if one[0] != "number"] + [("2_53", 2**53), ("2_63_1", 2**63 - 1)]
-        if name in ("id", "first", "last"):
+        if name in ("id", "ask", "first", "last"):
             out.append(("0", 0))
         if name in ("first", "last"):
             out.append(("256", 256))

@@ -9,7 +9,7 @@ import model_wire
 from constants import K
 
 # Families that answer quickly stand first.
-ORDER = ("ids", "positions", "packed_positions", "topics", "names", "links", "frames", "dedup", "order", "guess", "ring", "continuity", "sources", "resume", "liveness", "slow_links", "backoff", "outcomes", "node", "codes", "keys", "seal", "handshake", "objects", "publications", "station", "mesh", "credit", "history", "peer_logs", "history_reader", "cbor", "batches", "runs", "records", "grants", "calls", "key_history", "derived_keys", "permissions", "terms", "passes", "sequences")
+ORDER = ("ids", "positions", "packed_positions", "topics", "names", "links", "frames", "dedup", "order", "guess", "ring", "continuity", "sources", "resume", "liveness", "slow_links", "backoff", "outcomes", "node", "codes", "keys", "seal", "handshake", "objects", "publications", "station", "jobs", "mesh", "credit", "history", "peer_logs", "history_reader", "cbor", "batches", "runs", "records", "grants", "calls", "key_history", "derived_keys", "permissions", "terms", "passes", "sequences")
 
 # The inputs of traces that are constants of an implementation: family, key of `config`.
 CONFIG = (

@@ -111,6 +111,10 @@ class K:
     batch = 4
     resend = 64
     workers = 262_144
+    jobs = 4_194_304
+    jobs_hold_ms = 2000
+    jobs_answer_ms = 3000
+    jobs_take_ms = 1000
     history = 256
     credit_active_ms = 10_000
     mesh_label = b"TIDINGS-MESH-ID-V1"

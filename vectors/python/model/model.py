@@ -15,6 +15,7 @@ import model_grants
 import model_guess
 import model_hub
 import model_invitations
+import model_jobs
 import model_key_history
 import model_keys
 import model_records
@@ -192,6 +193,7 @@ TRACES |= {"credit": model_paced.PacedStation, "history": model_paced.PacedStati
 TRACES |= {"peer_logs": model_peer_logs.Station, "history_reader": model_peer_logs.HistoryReader}
 TRACES |= {"sequences": model_sequences.Subscriber, "slow_links": model_slow_links.End}
 TRACES["announcements"] = model_announcements.Station
+TRACES["jobs"] = model_jobs.machine
 
 FAMILIES = {
     "cbor": cbor,

@@ -231,6 +231,16 @@ FRAMES = {
     "keepalive": {"wall_ms": (YES, uint), "interval_ms": (YES, uint)},
     "pass": {"pass": (YES, lambda v: type(v) is bytes)},
     "advertised": {},
+    "job_wanted": {"id": (YES, an_id)},
+    "job_taken": {"id": (YES, an_id)},
+    "job_returned": {"id": (YES, an_id)},
+    "job_refused": {"id": (YES, an_id)},
+    "job_offer": {
+        "id": (YES, an_id),
+        "ask": (YES, an_id),
+        "via": (YES, choice("direct", "mesh")),
+        "publication": (YES, lambda v: type(v) is dict),
+    },
     "find_presence": {"id": (YES, an_id), "realm": (YES, bytes_of("id_bytes")), "cursor": (YES, is_cursor)},
     "presence": {
         "id": (YES, an_id),
@@ -257,6 +267,7 @@ CAPABILITY["pass"] = 16384
 CAPABILITY |= dict.fromkeys(("received", "keepalive"), 32768)
 CAPABILITY["subscribe_tallied"] = 8192
 CAPABILITY |= dict.fromkeys(("outstanding", "log_sync", "log_end"), 2048)
+CAPABILITY |= dict.fromkeys(("job_wanted", "job_taken", "job_returned", "job_refused", "job_offer"), 4194304)
 
 
 def tied(kind, body):

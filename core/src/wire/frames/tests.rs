@@ -7,6 +7,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::LinkError;
 use crate::code::ResumeCode;
+use crate::wire::capability::JOBS;
 use crate::wire::cbor::{self, Writer};
 use crate::wire::{
     EVENT_REST, EventStart, FrameSplit, NUMBER_LIMIT, event_head, event_rest, next_frame,
@@ -42,6 +43,13 @@ fn parts() -> impl Strategy<Value = Parts> {
             flag,
         })
 }
+
+const JOB_STEPS: [JobStep; 4] = [
+    JobStep::Wanted,
+    JobStep::Taken,
+    JobStep::Returned,
+    JobStep::Refused,
+];
 
 fn pick<T: Copy>(parts: &Parts, all: &[T]) -> T {
     all[parts.pick % all.len()]
@@ -248,6 +256,16 @@ fn frames<'a>(parts: &'a Parts, lend: &'a [InterestEntry<'a>]) -> Vec<(Phase, Fr
         (Phase::Established, Frame::Credit(Credit { id, limits })),
         (Phase::Established, Frame::CaughtUp(id)),
         (Phase::Established, Frame::Replayed(id)),
+        (Phase::Established, Frame::Job(pick(parts, &JOB_STEPS), id)),
+        (
+            Phase::Established,
+            Frame::JobOffer(Event {
+                id,
+                via: if parts.flag { Via::Direct } else { Via::Mesh },
+                offset: b.max(1),
+                publication: object,
+            }),
+        ),
     ]
 }
 
@@ -443,6 +461,39 @@ fn unknown_types_are_ignored_only_after_the_handshake() {
             LinkError::UnexpectedFrame
         );
     }
+}
+
+#[test]
+fn the_frames_for_jobs_are_unknown_without_their_bit() {
+    let offer = Frame::JobOffer(Event {
+        id: 7,
+        via: Via::Mesh,
+        offset: 3,
+        publication: b"\xa0",
+    });
+    let steps = JOB_STEPS.map(|step| Frame::Job(step, 7));
+    for frame in steps.into_iter().chain([offer]) {
+        let body = encoded(&frame);
+        let read = Frame::decode_with(&body, JOBS).unwrap();
+        assert_eq!(std::format!("{read:?}"), std::format!("{frame:?}"));
+        let skipped = Frame::decode_with(&body, !JOBS);
+        assert!(matches!(skipped, Ok(Frame::Unknown(name)) if name == frame.frame_type()));
+    }
+}
+
+#[test]
+fn an_offer_has_no_offset() {
+    let body = map(&[
+        ("id", b"\x01"),
+        ("ask", b"\x01"),
+        ("via", b"\x64mesh"),
+        ("offset", b"\x00"),
+        VERSION_1,
+        ("frame_type", b"\x69job_offer"),
+        ("publication", b"\xa0"),
+    ]);
+    let read = Frame::decode_with(&body, JOBS);
+    assert_eq!(read.unwrap_err(), LinkError::UnknownField);
 }
 
 #[test]

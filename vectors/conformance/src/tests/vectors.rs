@@ -34,7 +34,7 @@ families! {
         backoff continuity dedup guess hub links liveness mesh node order outcomes resume ring
         sources station batches runs calls grants records credit history key_history permissions
         sequences tallies terms derived_keys names peer_logs history_reader passes slow_links
-        announcements
+        announcements jobs
         packed_positions invitations exports;
     "rfc/": rfc8032 rfc8949;
 }

@@ -1,5 +1,6 @@
 //! Runs the test vectors in `station.json`, which check the frames with which a real `Station`
-//! (server) answers its clients. The runner plays the clients.
+//! (server) answers its clients. The runner plays the clients. It also runs a station's side of
+//! `jobs.json`.
 
 use std::collections::BTreeMap;
 
@@ -16,11 +17,15 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     entry.each_step(|step| {
         let (now, mut out) = (step.now()?, Vec::new());
         advance(&mut station, now)?;
-        match step.kind(&["connect", "from", "drain", "timeout"])? {
+        match step.kind(&["connect", "disconnect", "from", "drain", "timeout"])? {
             "connect" => {
                 let (key, capabilities) = (key(step.int("seed")?), step.int("capabilities")?);
                 let peer = Peer::node(&mut station, now, &key, capabilities)?;
                 peers.insert(step.text("connect")?, peer);
+            }
+            "disconnect" => {
+                let peer = peers.remove(step.text("disconnect")?);
+                (peer.ok_or("the link is not up")?).disconnect(&mut station, now)?;
             }
             "from" => send(&mut station, peers.get_mut(step.text("from")?), step)?,
             "drain" => station.drain(now),

@@ -97,6 +97,7 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
         Frame::Unsubscribe(id)
         | Frame::SignSingly(id)
         | Frame::CaughtUp(id)
+        | Frame::Job(_, id)
         | Frame::LogEnd(id)
         | Frame::LogSync(id)
         | Frame::Replayed(id) => json!({ "id": id }),
@@ -119,6 +120,10 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
         }),
         Frame::Event(frame) => json!({
             "id": frame.id, "via": frame.via.text(), "offset": frame.offset,
+            "publication": object(frame.publication),
+        }),
+        Frame::JobOffer(frame) => json!({
+            "id": frame.id, "ask": frame.offset, "via": frame.via.text(),
             "publication": object(frame.publication),
         }),
         Frame::EventRun(frame) => json!({
