@@ -159,6 +159,25 @@ fn our_subscriber_passes() {
 }
 
 #[test]
+#[cfg(unix)]
+fn the_cases_for_jobs_apply_only_to_a_worker() {
+    let flags = [
+        "--case=jobs",
+        "--case=refused_jobs",
+        "--case=crossed_jobs",
+        "--case=pushed_jobs",
+    ];
+    for (role, verdict) in [("--worker", " ok\n"), ("", "the program is no worker")] {
+        let (code, report) = test_sub(&flags, role);
+        assert_eq!(
+            (code, report.matches(verdict).count()),
+            (Some(0), 4),
+            "{report}"
+        );
+    }
+}
+
+#[test]
 fn our_publisher_passes() {
     let flags = [
         "conformance",
@@ -204,7 +223,7 @@ fn faulty_subscribers_fail() {
 fn our_station_passes_over_tcp_and_tls() {
     for listen in ["tcp://127.0.0.1:0", "tls://127.0.0.1:0"] {
         let station = Station::start_at(listen, &[]);
-        expect_verdicts(&station, 20, (5, "does not announce history"));
+        expect_verdicts(&station, 28, (5, "does not announce history"));
     }
 }
 
@@ -214,7 +233,7 @@ fn our_station_passes_over_tcp_and_tls() {
 fn our_station_passes_with_a_kept_realm() {
     let station = keeping("conformance");
     for _ in 0..2 {
-        expect_verdicts(&station, 25, (0, ""));
+        expect_verdicts(&station, 33, (0, ""));
     }
 }
 
@@ -222,7 +241,7 @@ fn our_station_passes_with_a_kept_realm() {
 #[ignore = "slow"]
 fn history_does_not_apply_if_another_realm_is_kept() {
     let station = keeping("demo");
-    expect_verdicts(&station, 21, (4, "does not keep the realm"));
+    expect_verdicts(&station, 29, (4, "does not keep the realm"));
     let flags = [
         "--json",
         "--case=last_values",

@@ -18,8 +18,8 @@ use tidings::link::{HandshakeStep, Link, LinkSettings};
 use tidings::tls::Session;
 use tidings::wire::capability::HISTORY;
 use tidings::wire::{
-    Credit, CreditLimits, DEFAULT_MAX_FRAME, Event, Frame, FrameSplit, NUMBER_LIMIT, PREFIX, Phase,
-    Published, Role, Run, Via, next_frame,
+    Credit, CreditLimits, DEFAULT_MAX_FRAME, Event, Frame, FrameSplit, JobStep, NUMBER_LIMIT,
+    PREFIX, Phase, Published, Role, Run, Via, next_frame,
 };
 use tidings::{Binding, NodeId, WallMs};
 use tidings_common::{Clock, Socket, Transport, would_block};
@@ -56,7 +56,8 @@ pub(crate) struct Offer {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Requests {
     Return,
-    /// It answers each `publish` itself, so that a subscriber may also publish, and notes credit.
+    /// It answers each `publish` itself, so that a subscriber may also publish. It notes credit,
+    /// and what a worker says about jobs.
     Serve,
     Ignore,
 }
@@ -89,6 +90,8 @@ pub(crate) struct Connection {
     last_id: u64,
     /// The `credit` frames that the subscription has yet to apply.
     pub(crate) grants: Vec<Credit>,
+    /// What a worker has said about jobs, with the id of its subscription.
+    pub(crate) job_steps: VecDeque<(JobStep, u64)>,
     /// How many probes the peer has sent.
     pub(crate) probes: u64,
     /// Whether the probe with this number, counted from 1, gets a `pong` with another nonce.
@@ -127,6 +130,7 @@ impl Connection {
             requests: Requests::Return,
             last_id: 0,
             grants: Vec::new(),
+            job_steps: VecDeque::new(),
             probes: 0,
             misses_probe: |_| false,
             discarded_goodbye: None,
@@ -368,6 +372,9 @@ impl Connection {
                 self.queue_routed(publish.id)
             }
             Frame::Credit(credit) if self.requests == Requests::Serve => self.grants.push(credit),
+            Frame::Job(step, id) if self.requests == Requests::Serve => {
+                self.job_steps.push_back((step, id))
+            }
             Frame::Publish(_) | Frame::Subscribe(_) if self.requests == Requests::Ignore => {}
             frame => {
                 self.ended |=

@@ -8,8 +8,8 @@ use crate::rig::Rig;
 use crate::wait::Case;
 use crate::{
     batch_cases, deadline_cases, frame_cases, group_cases, handshake_cases, link_cases,
-    node_history_cases, node_vectors, object_cases, order_cases, publisher_cases, resume_cases,
-    run_cases, stream_cases, subscriber_cases,
+    node_history_cases, node_job_cases, node_vectors, object_cases, order_cases, publisher_cases,
+    resume_cases, run_cases, stream_cases, subscriber_cases,
 };
 
 /// The cases of a subscriber that a reader of history also plays, once it has caught up.
@@ -78,6 +78,7 @@ pub fn optional_cases() -> Vec<Case<Rig>> {
         subscriber_cases::OPTIONAL,
         run_cases::FOR_SUBSCRIBERS,
         batch_cases::ALL,
+        node_job_cases::ALL,
     ]
     .concat()
 }

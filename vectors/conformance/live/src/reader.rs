@@ -127,7 +127,8 @@ impl Reader {
         wait_for(expected, self.timeout, || self.poll(&pick))
     }
 
-    fn poll<T>(&mut self, pick: impl Fn(Frame<'_>) -> Option<T>) -> Checked<Option<T>> {
+    /// Like [`Self::expect`], without waiting.
+    pub(crate) fn poll<T>(&mut self, pick: impl Fn(Frame<'_>) -> Option<T>) -> Checked<Option<T>> {
         let is_behind = self.caught_up.is_none();
         let is_starting = self.events == 0 && self.connection.supports(HISTORY);
         let next = self.connection.poll(|frame| match frame {

@@ -393,14 +393,14 @@ impl Rig {
     ) -> Checked<Subscription> {
         let wanted = (facts::realm(), TOPIC);
         let expected = format!("{what} to {TOPIC} with the position {resume:?}");
-        let (id, pacing, asked) = connection.expect(&expected, |frame| {
+        let (id, is_worker, pacing, asked) = connection.expect(&expected, |frame| {
             let (to, paced) = match &frame {
                 Frame::Subscribe(to) => (to, None),
                 Frame::SubscribePaced(to) => (&to.subscribe, Some(to)),
                 _ => return None,
             };
             let is_wanted = (to.realm, to.filter) == wanted && fits(paced);
-            is_wanted.then(|| (to.id, paced.map(Pacing::new), to.resume))
+            is_wanted.then(|| (to.id, to.worker, paced.map(Pacing::new), to.resume))
         })?;
         if asked != resume {
             // The program has reached the end of the replay too early, or not at all.
@@ -410,7 +410,9 @@ impl Rig {
                 format!("expected {expected}, but its `resume` is {asked:?}"),
             );
         }
-        Ok(Subscription::new(connection, id, pacing))
+        let mut link = Subscription::new(connection, id, pacing);
+        link.is_worker = is_worker;
+        Ok(link)
     }
 
     pub(crate) fn send(

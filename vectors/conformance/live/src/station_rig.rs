@@ -27,7 +27,7 @@ use crate::system;
 use crate::wait::{Checked, NoRoom, NotApplicable, SetupError, Timeout};
 
 /// A capability bit, and what to report about a station without it.
-type Need = (u64, &'static str);
+pub(crate) type Need = (u64, &'static str);
 
 pub(crate) const FOR_BATCH: Need = (BATCH, "the station does not announce batch");
 pub(crate) const FOR_CREDIT: Need = (CREDIT, "the station does not announce credit");
@@ -41,7 +41,7 @@ pub(crate) const FOR_HISTORY: &[Need] = &[
 /// A publisher with a topic of its own, connected to the station.
 pub struct Rig {
     address: StationAddress,
-    timeout: Timeout,
+    pub(crate) timeout: Timeout,
     seed: RefCell<Seed>,
     pub(crate) facts: Facts,
     pub(crate) publisher: Connection,

@@ -26,6 +26,9 @@ const EVENT_OVERHEAD: usize = 72;
 pub(crate) struct Subscription {
     pub(crate) connection: Connection,
     pub(crate) id: u64,
+    pub(crate) is_worker: bool,
+    /// The number of `job_wanted` frames that the case has read.
+    pub(crate) asks: u64,
     /// The offset of the last event.
     pub(crate) offset: u64,
     /// The age of the next unsent entry. While it is above 0, the subscription does not catch up.
@@ -50,6 +53,8 @@ impl Subscription {
         Self {
             connection,
             id,
+            is_worker: false,
+            asks: 0,
             offset: 0,
             behind_ms: 0,
             progress_at: Instant::now(),

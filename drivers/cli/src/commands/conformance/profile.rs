@@ -4,8 +4,8 @@
 use clap::ValueEnum;
 use tidings_live_cases::profiles::{Kind, optional_cases};
 use tidings_live_cases::{
-    Case, credit_cases, history_cases, publisher_cases, rig, run_cases, station_cases, station_rig,
-    worker_cases,
+    Case, credit_cases, history_cases, job_cases, publisher_cases, rig, run_cases, station_cases,
+    station_rig, worker_cases,
 };
 
 use crate::terminal::exit::Failure;
@@ -81,6 +81,7 @@ pub(super) fn station_cases(
         None => Ok([
             station_cases::ALL,
             worker_cases::ALL,
+            job_cases::ALL,
             credit_cases::ALL,
             run_cases::FOR_STATIONS,
             history_cases::ALL,

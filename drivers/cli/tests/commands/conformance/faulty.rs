@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use tidings::WallMs;
 use tidings::code::{OutcomeCode, PublishRefusal};
-use tidings::wire::capability::{CREDIT, HISTORY, RUNS};
-use tidings::wire::{CreditLimits, Frame, History, Pace, SubscribePaced};
+use tidings::wire::capability::{CREDIT, HISTORY, JOBS, RUNS};
+use tidings::wire::{CreditLimits, Frame, History, JobStep, Pace, SubscribePaced};
 
 use super::{is_delayed, keeping};
 use crate::common::{Station, run, stderr, stdout};
@@ -58,6 +58,52 @@ const FAULTS: &[(&str, &str, Fault)] = &[
     ("not_kept", "the refusal not_kept", ignore_history),
 ];
 
+const JOB_FAULTS: &[(&str, &str, Fault)] = &[
+    ("jobs", "received Published", answer_at_the_offer),
+    ("jobs", "second offer", offer_unasked),
+    ("job_requests", "after 2 requests", number_every_offer_1),
+    ("job_requests", "withdrawn request", confirm_a_returned_job),
+    ("job_credit", "an offer of the job", offer_only_with_credit),
+    ("busy_workers", "expected queue_full", overlook_busy_workers),
+    (
+        "returned_jobs",
+        "after job_returned",
+        confirm_a_returned_job,
+    ),
+    ("returned_jobs", "after unsubscribe", confirm_at_unsubscribe),
+    ("returned_jobs", "after goodbye", take_goodbye_for_a_break),
+    (
+        "refused_jobs",
+        "expected worker_refused",
+        return_a_refused_job,
+    ),
+    (
+        "unconfirmed_jobs",
+        "expected unconfirmed",
+        return_an_unconfirmed_job,
+    ),
+    ("pushed_jobs", "the job in an event", drop_pushed_jobs),
+];
+
+/// The same for a worker.
+#[cfg(unix)]
+const WORKER_FAULTS: &[(&str, &str, Fault)] = &[
+    ("jobs", "rule job_requests", never_ask),
+    ("jobs", "expected job_taken", never_confirm),
+    ("jobs", "without an open offer", confirm_twice),
+    (
+        "refused_jobs",
+        "but received job_taken",
+        confirm_a_dropped_job,
+    ),
+    (
+        "crossed_jobs",
+        "rule crossed_offers",
+        ignore_the_number_of_a_request,
+    ),
+    ("pushed_jobs", "rule pushed_jobs", drop_pushed_jobs),
+];
+
 /// The same for a subscriber.
 #[cfg(unix)]
 const SUBSCRIBER_FAULTS: &[(&str, &str, Fault)] = &[
@@ -76,10 +122,19 @@ const SUBSCRIBER_FAULTS: &[(&str, &str, Fault)] = &[
 #[test]
 #[ignore = "slow"]
 fn a_station_that_breaks_a_rule_of_credit_runs_or_history_fails() {
-    let station = keeping("conformance");
+    expect_failures(&keeping("conformance"), FAULTS);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_station_that_breaks_a_rule_of_jobs_fails() {
+    expect_failures(&Station::start(&[]), JOB_FAULTS);
+}
+
+fn expect_failures(station: &Station, faults: &[(&str, &str, Fault)]) {
     let socket = station.address.rsplit(['@', '/']).next().unwrap();
     thread::scope(|scope| {
-        for (case, message, fault) in FAULTS {
+        for (case, message, fault) in faults {
             let socket = socket.to_owned();
             scope.spawn(move || {
                 let address = proxy(move || socket.clone(), *fault);
@@ -131,8 +186,20 @@ fn a_case_waits_until_the_station_has_room_for_its_topic() {
 #[cfg(unix)]
 #[ignore = "slow"]
 fn a_subscriber_that_breaks_a_rule_of_credit_runs_or_history_fails() {
+    expect_failures_of_sub(SUBSCRIBER_FAULTS);
+}
+
+#[test]
+#[cfg(unix)]
+#[ignore = "slow"]
+fn a_worker_that_breaks_a_rule_of_jobs_fails() {
+    expect_failures_of_sub(WORKER_FAULTS);
+}
+
+#[cfg(unix)]
+fn expect_failures_of_sub(faults: &[(&str, &str, Fault)]) {
     thread::scope(|scope| {
-        for (case, message, fault) in SUBSCRIBER_FAULTS {
+        for (case, message, fault) in faults {
             scope.spawn(move || {
                 let (code, report) = test_sub(case, "--timeout=5s", *fault);
                 assert_eq!(code, Some(1), "{case} {message}: {report}");
@@ -161,13 +228,14 @@ fn the_flood_of_pings_has_progress_in_between() {
 /// Runs one case for `tidings sub` behind a proxy. Returns the exit code and the report.
 #[cfg(unix)]
 fn test_sub(case: &str, timeout: &str, fault: Fault) -> (Option<i32>, String) {
-    let (profile, start) = match case.starts_with("history") {
-        true => (&["--profile=history"][..], "--since start"),
-        false => (&[][..], ""),
+    let (profile, role) = match case {
+        _ if case.starts_with("history") => (&["--profile=history"][..], "--since start"),
+        _ if case.ends_with("jobs") => (&[][..], "--worker"),
+        _ => (&[][..], ""),
     };
     let file = crate::common::folder("port").join("port");
     let script = format!(
-        "echo {{port}} >\"$1\"; exec \"$0\" sub conformance/facts --from open --json {start} --station {}",
+        "echo {{port}} >\"$1\"; exec \"$0\" sub conformance/facts --from open --json {role} --station {}",
         proxy(
             {
                 let file = file.clone();
@@ -219,7 +287,7 @@ fn forward(from: &mut TcpStream, to: &mut TcpStream, fault: Fault) -> io::Result
         thread::sleep(Duration::from_millis(50));
     }
     let mut bytes = Vec::new();
-    match Frame::decode_with(&body, CREDIT | HISTORY | RUNS) {
+    match Frame::decode_with(&body, CREDIT | HISTORY | JOBS | RUNS) {
         // The handshake is signed, so it must pass unchanged.
         Err(_) | Ok(Frame::Unknown(_)) => bytes = [&length[..], &body].concat(),
         Ok(mut frame) => {
@@ -250,6 +318,111 @@ fn take_everybody_for_a_worker(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
     if let Frame::Subscribe(request) = frame {
         request.worker = true;
     }
+}
+
+/// The case lets its worker ping between the offer and the answer.
+fn answer_at_the_offer<'a>(frame: &mut Frame<'a>, further: &mut Vec<Frame<'a>>) {
+    if let Frame::Ping(_) = frame {
+        further.push(std::mem::replace(frame, Frame::Job(JobStep::Taken, 1)));
+    }
+}
+
+fn offer_unasked(frame: &mut Frame<'_>, further: &mut Vec<Frame<'_>>) {
+    if let Frame::Job(JobStep::Taken, id) = frame {
+        further.push(Frame::Job(JobStep::Wanted, *id));
+    }
+}
+
+fn number_every_offer_1(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::JobOffer(offer) = frame {
+        offer.offset = 1;
+    }
+}
+
+/// The worker takes the crossed offer of job 2 for the answer to its next request.
+fn ignore_the_number_of_a_request(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::JobOffer(offer) = frame
+        && has_text(offer.publication, b"fact 2")
+    {
+        offer.offset += 1;
+    }
+}
+
+/// The subscription of `job_credit` has no credit left for its second job.
+fn offer_only_with_credit(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if matches!(frame, Frame::JobOffer(offer) if has_text(offer.publication, b"fact 2")) {
+        *frame = NO_ANSWER;
+    }
+}
+
+fn overlook_busy_workers(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Published(answer) = frame
+        && answer.reason == Some(PublishRefusal::QueueFull)
+    {
+        (answer.outcome, answer.reason, answer.limit) = (OutcomeCode::NoSubscriber, None, None);
+    }
+}
+
+fn replace_step(frame: &mut Frame<'_>, old: JobStep, new: JobStep) {
+    if let Frame::Job(step, _) = frame
+        && *step == old
+    {
+        *step = new;
+    }
+}
+
+fn confirm_a_returned_job(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    replace_step(frame, JobStep::Returned, JobStep::Taken);
+}
+
+fn confirm_at_unsubscribe(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Unsubscribe(id) = *frame {
+        *frame = Frame::Job(JobStep::Taken, id);
+    }
+}
+
+fn take_goodbye_for_a_break(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Goodbye(_) = frame {
+        *frame = NOTHING;
+    }
+}
+
+fn return_a_refused_job(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    replace_step(frame, JobStep::Refused, JobStep::Returned);
+}
+
+fn return_an_unconfirmed_job(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Published(answer) = frame
+        && answer.reason == Some(PublishRefusal::Unconfirmed)
+    {
+        answer.reason = Some(PublishRefusal::QueueFull);
+    }
+}
+
+fn drop_pushed_jobs(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Event(_) = frame {
+        *frame = NO_ANSWER;
+    }
+}
+
+fn never_ask(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Job(JobStep::Wanted, _) = frame {
+        *frame = Frame::Ping(&[0xff; 16]);
+    }
+}
+
+fn never_confirm(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    replace_step(frame, JobStep::Taken, JobStep::Wanted);
+}
+
+fn confirm_twice<'a>(frame: &mut Frame<'a>, further: &mut Vec<Frame<'a>>) {
+    if let Frame::Job(JobStep::Taken, _) = frame {
+        further.push(*frame);
+    }
+}
+
+fn confirm_a_dropped_job(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    replace_step(frame, JobStep::Refused, JobStep::Taken);
 }
 
 fn ignore_limits(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
