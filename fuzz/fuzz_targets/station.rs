@@ -9,6 +9,7 @@
 //! - each event comes from the external log, and only a position in that log resumes;
 //! - no event exceeds the credit, and a paced subscription catches up once it has enough;
 //! - a kept realm answers and sends only what its store has committed, in order and without holes;
+//! - a job is offered only on request, is `routed` only once it is taken, and gets an answer;
 //! - timers make progress, paused links can resume and tables stay within their limits;
 //! - the trace does not depend on how input is split.
 //!
@@ -124,6 +125,7 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
         if !steps::common::common(&mut harness, kind, bytes, raw) {
             match kind {
                 0xf0.. => own(&mut harness, bytes),
+                0x60.. if setup.jobs => _ = steps::jobs::to_station(&mut harness, kind, bytes),
                 0x60.. if setup.paced => paced(&mut harness, kind, bytes),
                 _ if steps::mesh::step(&mut harness, kind, bytes) => {}
                 _ if steps::backbone::step(&mut harness, kind, bytes) => {}

@@ -9,6 +9,7 @@ import sys
 import seed_backbone
 import seed_drivers
 import seed_extensions
+import seed_jobs
 import seed_mesh
 import seed_paced
 import seed_promise
@@ -202,6 +203,7 @@ def client():
     yield from guarded()
     yield from seed_resend.client()
     yield from seed_paced.client()
+    yield from seed_jobs.client()
     yield from seed_promise.client()
     yield from seed_extensions.frames(b"\xe0" + words((SUBSCRIBED, 0)))
     carried = [(SUBSCRIBED, 0)]
@@ -237,6 +239,7 @@ def station():
     yield from seed_backbone.inputs()
     yield from seed_resend.station()
     yield from seed_paced.station()
+    yield from seed_jobs.station()
     yield from seed_promise.station()
     yield from seed_extensions.frames(b"\xe0", b"\xf0" + seed_mesh.both(seed_mesh.OPEN))
 

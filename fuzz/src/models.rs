@@ -5,6 +5,7 @@ pub mod asks;
 pub mod backbone;
 pub mod credit;
 pub mod expiry;
+pub mod jobs;
 pub mod kept;
 mod lanes;
 pub mod ledger;

@@ -3,5 +3,6 @@
 pub mod backbone;
 pub mod common;
 pub mod history;
+pub mod jobs;
 pub mod mesh;
 pub mod node;

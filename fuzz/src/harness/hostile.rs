@@ -29,6 +29,7 @@ use crate::models::accounts::Books;
 use crate::models::asks::{Asks, Bounds};
 use crate::models::backbone::Backbone;
 use crate::models::credit::Credits;
+use crate::models::jobs::Jobs;
 use crate::models::kept::Kept;
 use crate::models::mesh::{FEED_ID, PEERS, Peers};
 use crate::models::promise::Promise;
@@ -104,6 +105,7 @@ pub struct Harness<'a> {
     /// Present for a station.
     pub senders: Option<Senders>,
     pub credits: Credits,
+    pub jobs: Jobs,
     /// The positions in a station's acceptances, without consecutive ones of the same run.
     pub positions: Vec<Position>,
     /// The most bytes that the machine may report in all, and for its kept realm.
@@ -167,6 +169,7 @@ fn is_thorough(data: &[u8]) -> bool {
 
 impl<'a> Harness<'a> {
     pub fn new(under: Subject, style: DriverStyle<'a>, setup: Options, asked: Bounds) -> Self {
+        let jobs = Jobs::new(matches!(under, Subject::Client(_)));
         let mut books = Books::default();
         books.at_once = !style.lazy;
         books.roomy = !setup.tight;
@@ -184,6 +187,7 @@ impl<'a> Harness<'a> {
             resumes: None,
             senders: None,
             credits: Credits::default(),
+            jobs,
             positions: Vec::new(),
             max_bytes: (0, 0),
             style,
@@ -277,6 +281,7 @@ impl<'a> Harness<'a> {
         promise.stop_run(client);
         *client = start(promise, now);
         (0..LINKS).for_each(|at| self.credits.ended(at));
+        (0..LINKS).for_each(|at| self.jobs.ended(at));
         self.links = [const { None }; LINKS];
         self.asks = Asks::new(self.asks.bounds);
         self.books.restart();
@@ -361,8 +366,10 @@ impl<'a> Harness<'a> {
             return false;
         };
         let mut fault = None;
-        // Any input lets a client renew its credit, so both runs begin with an incomplete frame.
-        let (head, tail) = bytes.split_at(bytes.len().min(self.setup.paced.into()));
+        // Any input lets a client renew its credit and its requests for jobs, so both runs begin
+        // with an incomplete frame.
+        let renews = self.setup.paced || self.setup.jobs;
+        let (head, tail) = bytes.split_at(bytes.len().min(renews.into()));
         let head = Some(head).filter(|head| !head.is_empty());
         for piece in head.into_iter().chain(cuts::pieces(tail, cuts)) {
             wire.io.input().extend_from_slice(piece);
@@ -380,6 +387,10 @@ impl<'a> Harness<'a> {
         wire.read_fed(bytes, |frame| {
             self.books.record_arrival(at, frame, now, taken);
             self.credits.arrived(at, frame);
+            if self.setup.jobs {
+                self.jobs
+                    .arrived(at, frame, |object| self.books.is_genuine(object));
+            }
             if let Some(kept) = &mut self.kept {
                 kept.arrived(at, frame, |object| self.books.is_genuine(object));
             }
@@ -521,6 +532,7 @@ impl<'a> Harness<'a> {
     fn down(&mut self, at: usize, link: LinkId) {
         let now = self.now();
         self.books.ended(at);
+        self.jobs.ended(at);
         self.credits.ended(at);
         if let Some(kept) = &mut self.kept {
             kept.ended(at);
@@ -719,6 +731,9 @@ impl<'a> Harness<'a> {
         let (books, streams) = (&mut self.books, &mut self.streams);
         wire.read_written(now, at, |frame, replies| {
             self.credits.wrote(at, frame);
+            if self.setup.jobs {
+                self.jobs.wrote(at, frame);
+            }
             if let Some(kept) = &mut self.kept {
                 kept.wrote(at, frame);
             }
@@ -803,6 +818,7 @@ impl<'a> Harness<'a> {
             promise.consume(now, self.readers[index], item);
         }
         self.books.item(index, item, now);
+        self.jobs.item(item);
     }
 
     /// Lets the machine become idle, and checks that every loss was reported.
@@ -842,6 +858,9 @@ impl<'a> Harness<'a> {
         }
         self.books.balance_routes();
         self.credits.balance();
+        if self.setup.jobs {
+            self.jobs.balance();
+        }
         let parked = self.under.memory().line("parked_bytes").copied();
         assert!(parked.is_none_or(|line| line.used == 0), "parked for ever");
     }

@@ -1,7 +1,8 @@
 //! Decodes the first byte of a script for a client or station.
 
 use tidings::wire::capability::{
-    BATCH, CALLS, CHECKED_POSITIONS, CREDIT, FLOW_CONTROL, HISTORY, PEER_LOGS, RECORDS, RESEND,
+    BATCH, CALLS, CHECKED_POSITIONS, CREDIT, FLOW_CONTROL, HISTORY, JOBS, PEER_LOGS, RECORDS,
+    RESEND,
 };
 
 /// Options from the first input byte, shared by both runs.
@@ -27,6 +28,8 @@ pub struct Options {
     pub kept: bool,
     /// Negotiates `peer_logs`, and enables the steps for it.
     pub peer_logs: bool,
+    /// Negotiates `jobs`, and enables the steps for it. Without `workers`, every subscription is one.
+    pub jobs: bool,
     /// Tightens the limits further, so that a client forgets digests and a station drops topics.
     pub forgetful: bool,
     /// Adds the costly checks: a second run, a long last wait, and the memory after every drain.
@@ -36,17 +39,19 @@ pub struct Options {
 impl Options {
     pub fn new(first: u8, thorough: bool) -> Self {
         let paced = matches!(first, 0x60..=0x7f | 0x90..=0x9f);
+        let jobs = matches!(first, 0x50..=0x57);
         Self {
             tight: first & 8 == 0,
             guarded: matches!(first >> 4, 1 | 4),
             answered: first >> 4 == 4,
-            mesh: matches!(first, 0x80..=0x87 | 0x90..=0x9f | 0xf0..=0xf7),
+            mesh: matches!(first, 0x54..=0x57 | 0x80..=0x87 | 0x90..=0x9f | 0xf0..=0xf7),
             backbone: matches!(first, 0xa0..=0xa7 | 0xb0..=0xb7 | 0xd4..=0xd7),
             extended: matches!(first, 0xb0..=0xb7 | 0xd0..=0xd7 | 0xe0..=0xe7 | 0xf0..=0xf7),
-            resending: paced || matches!(first, 0xc0..=0xc7 | 0xd0..=0xd7),
+            resending: paced || jobs || matches!(first, 0xc0..=0xc7 | 0xd0..=0xd7),
             paced,
             kept: paced && first >= 0x70,
             peer_logs: matches!(first, 0x98..=0x9f),
+            jobs,
             forgetful: first % 16 == 6,
             thorough,
         }
@@ -77,6 +82,7 @@ impl Options {
         let bit = |is_set, bits| if is_set { bits } else { 0 };
         let mut bits = bit(self.extended, BATCH | RECORDS | CALLS | CHECKED_POSITIONS)
             | bit(self.peer_logs, PEER_LOGS)
+            | bit(self.jobs, JOBS | FLOW_CONTROL)
             | bit(self.resending, RESEND);
         if self.paced {
             let choices = [

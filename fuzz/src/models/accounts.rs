@@ -192,7 +192,7 @@ impl Books {
     /// Records a frame's arrival. A paused machine reads it later.
     pub fn record_arrival(&mut self, at: usize, frame: &Frame<'_>, now: Now, at_once: bool) {
         match frame {
-            Frame::Event(event) => {
+            Frame::Event(event) | Frame::JobOffer(event) => {
                 if let Some(sent) = self.sent(event.publication) {
                     self.trust.arrives(&sent, now, at_once);
                     let readers = (at_once && self.at_once).then_some(self.readers.len());
@@ -400,6 +400,11 @@ impl Books {
             Frame::Refused(refused) => {
                 self.wired[at].remove(&refused.id);
             }
+            // A job that comes back is offered again, also to the same worker.
+            Frame::JobOffer(offer) => assert!(
+                !self.forged.contains(offer.publication),
+                "a forgery was offered"
+            ),
             Frame::Event(event) => {
                 assert!(
                     !self.forged.contains(event.publication),

@@ -74,7 +74,7 @@ impl Senders {
                 ),
                 _ => {}
             },
-            Frame::Event(event) => assert_ne!(
+            Frame::Event(event) | Frame::JobOffer(event) => assert_ne!(
                 self.objects.get(event.publication),
                 Some(&false),
                 "no permitted sender has brought this publication"
