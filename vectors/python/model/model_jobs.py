@@ -321,7 +321,7 @@ class Sender:
         if kind == "goodbye":
             self.end_link(is_orderly=has_jobs and frame["reason"] == "draining")
             return
-        answer: str = frame.get("reason", frame["outcome"])
+        answer = str(frame.get("reason", frame["outcome"]))
         self.is_out = False
         self.has_seen_worker |= answer in ("routed", "queue_full", "unconfirmed", "worker_refused")
         is_transient = answer in ("queue_full", "draining")
