@@ -2,20 +2,19 @@
 //! the *target*, grants credit to receive more (WIRE.md section 13.1).
 //!
 //! If the station refused requests for a busy target, every caller would retry and add to the
-//! overload. It therefore holds each request for up to its time to live.
-//!
-//! The request with the earliest deadline is sent first. A caller's request for the target's key
-//! has the same deadline as the call that follows, so the caller waits only once. Under sustained
-//! overload, however, that order would spend the target's time on calls that are about to expire. A
-//! request that is close to its deadline is therefore *late*, and is sent only after all others.
+//! overload. It therefore holds each request for up to its time to live, and `backlog` decides
+//! their order.
 //!
 //! All requests share `max_bytes`. If `has_room` fails, the station refuses the request as
 //! `queue_full`. A held request that expires, or whose target leaves without credit for it, is
 //! dropped and counted, and its caller gets no reply. The operator learns of a backlog that lasts
 //! for `REPORTED_BACKLOG`.
 
+mod backlog;
+
 use alloc::boxed::Box;
 
+use self::backlog::Backlog;
 use super::patience::{REPLY_MARGIN, REPORTED_BACKLOG};
 use crate::api::limits::MemoryReport;
 use crate::base::time::{Duration, Instant};
@@ -25,12 +24,10 @@ use crate::wire::{Publication, Via};
 use crate::{LinkId, NodeId};
 
 /// The memory that a held request needs in addition to its own bytes.
-const OVERHEAD: usize = 128;
+const OVERHEAD: usize = 320;
 
 /// The subscription of a target: its link, and the id of its `subscribe_paced`.
 pub(super) type Inbox = (LinkId, u64);
-/// The deadline of a request, and its number in the order of arrival.
-type Rank = (Instant, u64);
 
 #[derive(Debug)]
 pub(in crate::station) struct Request {
@@ -71,15 +68,14 @@ impl Load {
 }
 
 #[derive(Debug)]
-struct Backlog {
-    timely: BTreeMap<Rank, Request>,
-    late: BTreeMap<Rank, Request>,
-    /// The time since which this backlog has not been empty.
+struct Queue {
+    backlog: Backlog,
+    /// The time since which the backlog has not been empty.
     since: Instant,
     is_reported: bool,
 }
 
-impl Backlog {
+impl Queue {
     fn is_overdue(&self, now: Instant) -> bool {
         now.saturating_since(self.since) >= REPORTED_BACKLOG
     }
@@ -87,8 +83,7 @@ impl Backlog {
 
 #[derive(Debug, Default)]
 pub(in crate::station) struct HeldRequests {
-    backlogs: BTreeMap<Inbox, Backlog>,
-    arrivals: u64,
+    backlogs: BTreeMap<Inbox, Queue>,
     load: Load,
     max_bytes: usize,
     dropped: u64,
@@ -128,16 +123,12 @@ impl HeldRequests {
             late_at: now.saturating_add(ttl - REPLY_MARGIN.min(ttl / 2)),
         };
         self.load.add(&request);
-        self.arrivals += 1;
-        let backlog = self.backlogs.entry(inbox).or_insert_with(|| Backlog {
-            timely: BTreeMap::new(),
-            late: BTreeMap::new(),
+        let queue = self.backlogs.entry(inbox).or_insert_with(|| Queue {
+            backlog: Backlog::default(),
             since: now,
             is_reported: false,
         });
-        backlog
-            .timely
-            .insert((now.saturating_add(ttl), self.arrivals), request);
+        queue.backlog.push(now.saturating_add(ttl), request);
     }
 
     /// Drops the expired requests of an inbox, and returns the next one if `fits` accepts its
@@ -148,32 +139,24 @@ impl HeldRequests {
         inbox: Inbox,
         fits: impl FnOnce(usize) -> bool,
     ) -> Option<Request> {
-        let Backlog { timely, late, .. } = self.backlogs.get_mut(&inbox)?;
-        while let Some(first) = timely
-            .first_entry()
-            .filter(|first| first.get().late_at <= now)
-        {
-            let (rank, request) = first.remove_entry();
-            late.insert(rank, request);
-        }
-        while let Some(expired) = late.first_entry().filter(|first| first.key().0 <= now) {
-            self.load.remove(&expired.remove());
+        let backlog = &mut self.backlogs.get_mut(&inbox)?.backlog;
+        while let Some(expired) = backlog.pop_expired(now) {
+            self.load.remove(&expired);
             self.dropped += 1;
         }
-        // Among the late requests, the one with the most time left has the best chance.
-        let Some(next) = timely.first_entry().or_else(|| late.last_entry()) else {
+        if backlog.is_empty() {
             self.backlogs.remove(&inbox);
             return None;
-        };
-        let request = fits(next.get().object.len()).then(|| next.remove())?;
+        }
+        let request = backlog.pop(now, fits)?;
         self.load.remove(&request);
         Some(request)
     }
 
     /// Drops the requests of a subscription that has ended.
     pub(in crate::station) fn remove(&mut self, inbox: Inbox) {
-        if let Some(Backlog { timely, late, .. }) = self.backlogs.remove(&inbox) {
-            for request in timely.values().chain(late.values()) {
+        if let Some(queue) = self.backlogs.remove(&inbox) {
+            for request in queue.backlog.requests() {
                 self.load.remove(request);
                 self.dropped += 1;
             }
