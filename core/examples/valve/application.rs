@@ -50,6 +50,9 @@ impl Valve {
                 }
             }
             Step::Other(Action::Ready(Ready::Service(service))) => {
+                while let Some(refused) = node.poll_refused_caller(service) {
+                    eprintln!("{refused}");
+                }
                 while let Some(request) = node.poll_request(service) {
                     let status = format!("{} after {}", self.mode, self.last_order);
                     if let Err(error) = node.reply(now, request.id, Ok(status.as_bytes())) {
@@ -72,7 +75,7 @@ impl Valve {
     ) -> Result<(), Box<dyn Error>> {
         let realm = node.realm_of(ORDERS)?;
         node.latest(now, MODE, Sources::Invited)?;
-        node.serve(now, realm, "status")?;
+        node.serve_from(now, realm, "status", Sources::Members)?;
         // The first run starts in the history, so that a crash before its first save loses nothing.
         let request = Subscribe::new(realm, ORDERS, Sources::Invited).history(Start::Oldest);
         let request = match position {

@@ -207,6 +207,8 @@ handle!(/** A joined sealed group. */ GroupId);
 #[cfg(feature = "alloc")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Asked {
+    /// Whether a service's sources admit a caller.
+    Caller,
     /// The keys of a sealed group.
     Keys,
     /// Whether a source admits a publisher.
@@ -225,6 +227,7 @@ impl AskId {
             Asked::Signature => 0,
             Asked::Source => 1,
             Asked::Keys => 2,
+            Asked::Caller => 3,
         };
         Self {
             index: index | kind << Self::KIND,
@@ -237,7 +240,8 @@ impl AskId {
         let kind = match self.index >> Self::KIND {
             0 => Asked::Signature,
             1 => Asked::Source,
-            _ => Asked::Keys,
+            2 => Asked::Keys,
+            _ => Asked::Caller,
         };
         let index = self.index & ((1 << Self::KIND) - 1);
         (kind, index, self.generation)

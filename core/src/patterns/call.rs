@@ -6,6 +6,8 @@
 //!
 //! A driver calls `poll_reply` after `Ready::Call`, or gives up with `cancel_call`. After each
 //! `Ready::Service`, it calls `poll_request` until that returns `None`, and answers with `reply`.
+//! It also logs what `poll_refused_caller` returns.
+//!
 //! Calls need an allocator, and the default key exchange needs about 49 KB of stack.
 //!
 //! Stations treat call messages as anycast publications, with the same limits. Every `max_frame` on
@@ -14,6 +16,14 @@
 //! The first call also subscribes to its answers and fetches the target's key, which adds two round
 //! trips. The calls of the next five minutes share one key exchange. If a target's link has failed
 //! silently, calls to it time out until its station notices.
+//!
+//! A target loses a key after ten minutes, or after at least 16,384 further requests. It has room
+//! for 1,024 requests. While one caller has more than 32, those with fewer may use 256 more. Up to
+//! 1,024 further requests of unknown callers wait for their lookups, each for half of its time.
+//!
+//! A target notices a sleep if its two clocks drift apart by over 10 s, or if one of its timers is
+//! over 10 s late. When it closes, it waits for an absent station only if that link has ended since
+//! a request came, because the caller may be there.
 //!
 //! [`Message`], [`CallKey`], [`CallContext`], [`SharedContext`] and [`ReplyKey`] implement the wire
 //! format. Applications do not need them.
@@ -36,7 +46,7 @@ pub(crate) use self::message::{MessageId, Response};
 pub use self::seal::{CallContext, CallKey, ReplyKey, SharedContext};
 pub(crate) use self::seal::{SealedRequest, SharedSealer, seal_single, shared_id};
 use crate::base::time::{Duration, Instant};
-use crate::code::{PublishRefusal, SubscribeRefusal};
+use crate::code::{PublishRefusal, SourceRefusal, SubscribeRefusal};
 use crate::collections::arena::arena_handle;
 use crate::{NodeId, RealmId, topic};
 
@@ -142,8 +152,11 @@ impl fmt::Debug for Call {
 pub struct Request {
     /// The id to pass to [`Client::reply`](crate::Client::reply).
     pub id: RequestId,
-    /// The node that signed the request. The procedure decides whether that node may call it.
+    /// The node that signed the request. The service's sources accept it.
     pub caller: NodeId,
+    /// The name under which the caller was invited. Only the sources `Members`, `Invited` and
+    /// `Name` look it up, and not for this node's own calls.
+    pub name: Option<String>,
     /// The caller's bytes.
     pub body: Vec<u8>,
     /// The time after which the caller no longer waits.
@@ -155,7 +168,39 @@ impl fmt::Debug for Request {
         f.debug_struct("Request")
             .field("id", &self.id)
             .field("caller", &self.caller)
+            .field("name", &self.name)
             .finish_non_exhaustive()
+    }
+}
+
+/// A warning that a service has turned a caller away. Its `Display` form is meant for logs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RefusedCaller {
+    /// The procedure, which has not run.
+    pub procedure: String,
+    /// The node that signed the request.
+    pub caller: NodeId,
+    /// Why the service's sources refuse the caller, which got `NoResponder`. `None` if its lookup
+    /// has failed or could not start, so that it got `Busy`.
+    pub reason: Option<SourceRefusal>,
+}
+
+impl fmt::Display for RefusedCaller {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (procedure, caller) = (&self.procedure, self.caller);
+        match self.reason {
+            Some(reason) => write!(
+                f,
+                "the service {procedure:?} refuses the caller {caller} ({reason}); if that node \
+                 should call it, invite it, or serve with sources that accept it, such as open"
+            ),
+            None => write!(
+                f,
+                "the service {procedure:?} cannot look up the caller {caller}, so it answers \
+                 busy; if that lasts, check the links to the stations"
+            ),
+        }
     }
 }
 
@@ -169,16 +214,20 @@ pub enum CallError {
     BadProcedure,
     /// The target sent an invalid answer, or kept changing its key.
     BadReply,
+    /// The service's sources are an empty list, have an invalid name, or need lookups that this
+    /// node cannot make.
+    BadSources,
     /// The timeout is not between 1 ms and [`MAX_TIMEOUT`].
     BadTimeout,
-    /// This node or the target has too many open calls or services. Or the target has just woken
-    /// from a sleep, and the request was overdue by its clock.
+    /// This node or the target has too many open calls or services, or the target could not look
+    /// this node up. Or the target has just woken from a sleep, and the request was overdue by its
+    /// clock.
     Busy,
     /// This node has closed, or the handle is no longer valid.
     Closed,
     /// The procedure ran and returned this error. The text comes from the target.
     Failed(String),
-    /// The target is not connected, or does not serve the procedure.
+    /// The target is not connected, or does not serve the procedure to this node.
     NoResponder,
     /// No connected station supports calls.
     NoStation,
@@ -204,12 +253,19 @@ impl fmt::Display for CallError {
             Self::BadReply => {
                 "the target's answer is invalid; check that only one process serves under its key"
             }
+            Self::BadSources => {
+                "the sources can accept no caller; check their names, trust the realm's key, or \
+                 list the callers"
+            }
             Self::BadTimeout => "the timeout is out of range; choose 1 ms to 5 minutes",
-            Self::Busy => "too many calls or services are open; retry later",
+            Self::Busy => {
+                "too many calls or services are open, or a lookup has failed; retry later"
+            }
             Self::Closed => "the node, the call or the service has ended",
             Self::Failed(text) => return write!(f, "the procedure failed: {text:?}"),
             Self::NoResponder => {
-                "no responder; check that the target is connected and serves the procedure"
+                "no responder; check that the target is connected and serves the procedure, and \
+                 that its sources accept this node"
             }
             Self::NoStation => {
                 "no connected station supports calls; wait for a link, or upgrade the station"

@@ -1,14 +1,18 @@
 //! Calls between real clients through real stations.
 
 mod batches;
+mod copies;
+mod layouts;
 mod overload;
 mod sharing;
+mod sources;
 pub(crate) mod tampering;
+mod turns;
 
 use tidings::call::{Call, CallError, CallId, MAX_BODY, ServiceId, Suite};
 use tidings::code::SubscribeRefusal;
 use tidings::wire::{self, Frame, Phase};
-use tidings::{AccessRules, Admission, Duration};
+use tidings::{AccessRules, Admission, Duration, Sources};
 use tidings_sim::{Deployment, FrameKind, Script};
 
 use crate::common::{Fact, Far, secs};
@@ -87,7 +91,7 @@ impl CallerAndTarget {
 
 fn serve(site: &mut Deployment) -> ServiceId {
     let service = site.with(TARGET, |client, now| {
-        client.serve(now, Deployment::realm(), "reverse")
+        client.serve_from(now, Deployment::realm(), "reverse", Sources::Open)
     });
     site.run_ms(1000);
     service.unwrap()

@@ -13,6 +13,7 @@ use wasm_bindgen::prelude::*;
 use crate::driver::Driver;
 use crate::errors::Failure;
 use crate::node::{Node, duration, millis};
+use crate::reader::sources;
 use crate::step::{Step, until};
 
 /// The step that sends a request and waits for the reply.
@@ -45,9 +46,16 @@ pub struct Service(OpenService<Driver>);
 #[wasm_bindgen]
 impl Service {
     /// The step whose result is a service that a station has accepted.
-    pub fn start(node: &Node, realm: &str, procedure: &str) -> Result<Step, Failure> {
+    pub fn start(
+        node: &Node,
+        realm: &str,
+        procedure: &str,
+        from: JsValue,
+    ) -> Result<Step, Failure> {
         let realm = realm::parse(realm).map_err(Failure::invalid)?;
-        let service = OpenService::start(&node.0, realm, procedure)?;
+        let from = (!from.is_undefined()).then(|| sources(&from)).transpose()?;
+        steps::check_callers(&node.0, realm, from.as_ref())?;
+        let service = OpenService::start(&node.0, realm, procedure, from)?;
         Ok(Step::new(async move {
             until(steps::service_accepted(&service)).await?;
             Ok(Self(service).into())
@@ -56,8 +64,8 @@ impl Service {
 
     pub fn take(&self) -> Option<Request> {
         let node = self.0.node();
-        let request = node.poll_client(|client, now| self.0.next_request(client, now))?;
-        Some(Request(self.0.incoming(request)))
+        let next = || node.poll_client(|client, now| self.0.next_request(client, now));
+        std::iter::from_fn(next).find_map(|item| self.0.incoming(item).map(Request))
     }
 }
 
@@ -69,6 +77,10 @@ pub struct Request(IncomingCall);
 impl Request {
     pub fn caller(&self) -> String {
         self.0.caller().to_string()
+    }
+
+    pub fn name(&self) -> Option<String> {
+        self.0.name().map(String::from)
     }
 
     pub fn body(&self) -> Vec<u8> {

@@ -227,6 +227,10 @@ impl NodeHandle for Driver {
         let now = state.corrected(self.host_now());
         call(state.endpoint.client_mut(), now)
     }
+
+    fn warn(&self, text: std::fmt::Arguments<'_>) {
+        crate::bridge::warn(&text.to_string());
+    }
 }
 
 impl steps::Driver for Driver {

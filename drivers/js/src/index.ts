@@ -8,7 +8,7 @@ export type { Accepted, CallOptions, CloseOptions, Node, SendOptions } from "./n
 export { open, type OpenOptions, type Target } from "./open.js";
 export type { Member, Presence, PresenceChange } from "./presence.js";
 export type { Reader, ReadOptions, Sources } from "./reader.js";
-export type { Request, Service } from "./service.js";
+export type { Request, ServeOptions, Service } from "./service.js";
 export type { Store } from "./store.js";
 export type { Abortable, Link, WebSocketConstructor } from "./types.js";
 export type { Status, ViewOptions } from "./view.js";

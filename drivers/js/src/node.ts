@@ -14,7 +14,7 @@ import { Parts } from "./parts.js";
 import { flatten } from "./payload.js";
 import { Presence } from "./presence.js";
 import { Reader, type ReadOptions } from "./reader.js";
-import { Service } from "./service.js";
+import { type ServeOptions, Service } from "./service.js";
 import type { Store } from "./store.js";
 import type { Abortable, Link } from "./types.js";
 import type { ViewOptions } from "./view.js";
@@ -181,14 +181,15 @@ export class Node extends Opaque implements AsyncDisposable {
   }
 
   /** Offers a procedure, and returns once a station passes its calls on. The signal closes it. */
-  async serve(realm: string, procedure: string, options: Abortable = {}): Promise<Service> {
-    checkOptions(options, ["signal"]);
+  async serve(realm: string, procedure: string, options: ServeOptions = {}): Promise<Service> {
+    checkOptions(options, ["sources", "signal"]);
     if (this.#closing) return rejectAsClosed();
     const [engine, { signal }] = [this.#engine, options];
     const step = native.Service.start(
       engine.node,
       text("the realm", realm),
       text("the procedure", procedure),
+      options.sources,
     );
     return new Service(engine, this.#parts, await engine.run(step, signal), signal);
   }

@@ -6,7 +6,13 @@ import { closed, TidingsError } from "./errors.js";
 import type * as native from "./native.js";
 import { Opaque } from "./opaque.js";
 import { iterate, type Parts } from "./parts.js";
+import type { Sources } from "./reader.js";
 import type { Abortable } from "./types.js";
+
+export interface ServeOptions extends Abortable {
+  /** Who may call. Default: `"members"` if the node trusts the realm's key, or else `"open"`. */
+  sources?: Sources | undefined;
+}
 
 /** A procedure that a node serves. `for await` yields its requests, and leaving early closes it. */
 export class Service extends Opaque implements AsyncIterable<Request>, AsyncDisposable {
@@ -59,8 +65,10 @@ export class Service extends Opaque implements AsyncIterable<Request>, AsyncDisp
  * that throws fails the call, which would otherwise time out.
  */
 export class Request extends Opaque implements Disposable {
-  /** The node that signed the request. Any node of the realm can call. */
+  /** The node that signed the request. The service's sources accept it. */
   readonly caller: string;
+  /** The name under which the caller was invited, if the service's sources look members up. */
+  readonly name: string | undefined;
   readonly body: Uint8Array;
   readonly #engine: Engine;
   #request: native.Request | undefined;
@@ -69,6 +77,7 @@ export class Request extends Opaque implements Disposable {
   constructor(engine: Engine, request: native.Request) {
     super();
     this.caller = request.caller();
+    this.name = request.name();
     this.body = request.body();
     this.#engine = engine;
     this.#request = request;

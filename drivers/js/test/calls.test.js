@@ -37,6 +37,28 @@ it("a call has a reply, or says why not", async (t) => {
   await assert.rejects(alice.serve("demo", "echo"), { code: "closed" });
 });
 
+it("a service names its callers, and warns once of one that its sources refuse", async (t) => {
+  const team = await realm(t);
+  const [alice, bob, eve] = [
+    await opened(t, await team.invite("alice")),
+    await opened(t, await team.invite("bob")),
+    await opened(t, await team.invite("eve")),
+  ];
+  const { mock } = t.mock.method(console, "warn", () => {});
+  await assert.rejects(alice.serve("demo", "p", { sources: [] }), { code: "invalid_argument" });
+  const service = await alice.serve("demo", "p", { sources: "name:bob" });
+  const call = (node) => node.call("demo", alice.id, "p", Uint8Array.of(7));
+  await assert.rejects(call(eve), { reason: "no_responder" });
+  await assert.rejects(call(eve), { reason: "no_responder" });
+
+  const answered = call(bob);
+  const request = await service.next();
+  assert.equal(request.name, "bob");
+  request.reply(request.body);
+  await answered;
+  assert.equal(mock.calls.filter((it) => it.arguments[1].includes(eve.id)).length, 1);
+});
+
 it("the calls of one task leave together, so that they can share a signature", async (t) => {
   const { address, websocket } = await station(t);
   const [target, caller] = [await opened(t, address), await opened(t, websocket, { WebSocket })];

@@ -1,12 +1,12 @@
 //! Blocking request and reply between nodes: calling a procedure, serving one, and starting the
 //! distributor of group keys, which is such a service.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tidings::RealmId;
 use tidings::call::{Call, CallError};
 #[cfg(feature = "files")]
 use tidings::distributor::DistributorConfig;
+use tidings::{RealmId, Sources};
 use tidings_common::OutgoingCall;
 use tidings_common::requests::{NodeHandle, OpenService};
 
@@ -30,6 +30,9 @@ impl Node {
     /// Serves a procedure, and waits until a station passes its calls to this node. Only one
     /// process may serve a realm under this node's key.
     ///
+    /// A node that trusts the realm's key serves only its members. [`tidings::Client::serve`] has
+    /// the other defaults, and [`serve_from`](Self::serve_from) names the callers.
+    ///
     /// # Errors
     /// As for [`tidings::Client::serve`], or the reason why no station accepted the service in
     /// time.
@@ -39,7 +42,34 @@ impl Node {
         procedure: &str,
         within: Duration,
     ) -> Result<Service, CallError> {
-        let service = OpenService::start(self, realm, procedure)?;
+        self.open_service(realm, procedure, None, within)
+    }
+
+    /// Like [`serve`](Self::serve), for the callers that `sources` accepts now. The others get
+    /// `NoResponder`, and the service names them in a warning.
+    ///
+    /// # Errors
+    /// As for `serve` and [`tidings::Client::serve_from`].
+    pub fn serve_from(
+        &self,
+        realm: RealmId,
+        procedure: &str,
+        sources: Sources,
+        within: Duration,
+    ) -> Result<Service, CallError> {
+        self.open_service(realm, procedure, Some(sources), within)
+    }
+
+    fn open_service(
+        &self,
+        realm: RealmId,
+        procedure: &str,
+        sources: Option<Sources>,
+        within: Duration,
+    ) -> Result<Service, CallError> {
+        #[cfg(feature = "files")]
+        tidings_common::node::check_callers(self, realm, sources.as_ref())?;
+        let service = OpenService::start(self, realm, procedure, sources)?;
         self.next(within, |client| service.poll_accepted(client));
         service.status().map(|()| Service(service))
     }
@@ -101,13 +131,18 @@ pub struct Service(OpenService<Node>);
 impl Service {
     /// Waits for the next request. Returns `None` if the timeout expires or the node has closed.
     pub fn next(&self, within: Duration) -> Option<IncomingCall> {
-        let shared = self.0.node().shared();
-        let request = shared.wait(&shared.changed, within, |state| {
-            let now = state.driver.connections.now();
-            let request = state.client(|client| self.0.next_request(client, now));
-            (request.is_some() || state.ended).then_some(request)
-        })?;
-        Some(self.0.incoming(request?))
+        let (shared, start) = (self.0.node().shared(), Instant::now());
+        loop {
+            let left = within.saturating_sub(start.elapsed());
+            let item = shared.wait(&shared.changed, left, |state| {
+                let now = state.driver.connections.now();
+                let item = state.client(|client| self.0.next_request(client, now));
+                (item.is_some() || state.ended).then_some(item)
+            })?;
+            if let Some(request) = self.0.incoming(item?) {
+                return Some(request);
+            }
+        }
     }
 
     /// Iterates over the requests, until the node has closed.

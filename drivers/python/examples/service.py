@@ -7,7 +7,7 @@ import sys
 import tidings
 
 with tidings.open(sys.argv[1]) as node:
-    service = node.serve("demo", "shout")
+    service = node.serve("demo", "shout", sources="members")
     signal.signal(signal.SIGTERM, lambda *_: service.close())
     print("serving as", node.id, file=sys.stderr)
     for request in service:

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
-use tidings::RealmId;
-use tidings::call::{Call, CallError, RequestId};
+use tidings::call::{Call, CallError};
+use tidings::{RealmId, Sources};
 use tidings_common::node::{self as steps, Driver};
 use tidings_common::requests::OpenService;
 use tidings_mio::{IncomingCall, Node};
@@ -29,9 +29,11 @@ pub(crate) fn serve(
     holds: Holds,
     realm: RealmId,
     procedure: String,
+    sources: Option<Sources>,
 ) -> PyResult<Step> {
     Step::new(node, |node| async move {
-        let service = OpenService::start(&node, realm, &procedure)?;
+        steps::check_callers(&node, realm, sources.as_ref())?;
+        let service = OpenService::start(&node, realm, &procedure, sources)?;
         until(&node, steps::service_accepted(&service)).await?;
         Ok(Service {
             service: Owned::new(service),
@@ -58,11 +60,12 @@ impl Service {
         this.get().holds.release(taker);
         Step::new(&this.get().node, |node| async move {
             let call = until(&node, || next_call(&service.get().service)).await;
-            Ok(call.map(|(id, call)| Request {
+            Ok(call.map(|call| Request {
                 caller: call.caller().to_string(),
                 body: call.body().to_vec(),
+                name: call.name().map(String::from),
+                hold: service.get().holds.add(taker, call.id()),
                 call: Owned::new(call),
-                hold: service.get().holds.add(taker, id),
                 _service: service,
             }))
         })
@@ -74,15 +77,17 @@ impl Service {
 }
 
 /// Returns `None` if the service must wait, and `Some(None)` at its end.
-fn next_call(service: &Owned<OpenService<Node>>) -> Option<Option<(RequestId, IncomingCall)>> {
+fn next_call(service: &Owned<OpenService<Node>>) -> Option<Option<IncomingCall>> {
     let Some(service) = &*service.lock_for_step() else {
         return Some(None);
     };
     let node = service.node();
-    let Some(request) = node.poll_client(|client, now| service.next_request(client, now)) else {
-        return node.is_closed().then_some(None);
-    };
-    Some(Some((request.id, service.incoming(request))))
+    while let Some(item) = node.poll_client(|client, now| service.next_request(client, now)) {
+        if let Some(request) = service.incoming(item) {
+            return Some(Some(request));
+        }
+    }
+    node.is_closed().then_some(None)
 }
 
 /// A call that awaits its reply. Leaving its `with` block unanswered fails the call, and so does
@@ -90,6 +95,7 @@ fn next_call(service: &Owned<OpenService<Node>>) -> Option<Option<(RequestId, In
 #[pyclass(frozen, module = "tidings")]
 pub(crate) struct Request {
     caller: String,
+    name: Option<String>,
     body: Vec<u8>,
     /// Absent once it is answered.
     call: Owned<IncomingCall>,
@@ -100,11 +106,18 @@ pub(crate) struct Request {
 
 #[pymethods]
 impl Request {
-    /// The id of the node that signed the request. The service decides whether it may call.
+    /// The id of the node that signed the request. The service's sources accept it.
     #[getter]
     fn caller(&self) -> &str {
         self.hold.note_use();
         &self.caller
+    }
+
+    /// The name under which the caller was invited, if the service's sources look members up.
+    #[getter]
+    fn name(&self) -> Option<&str> {
+        self.hold.note_use();
+        self.name.as_deref()
     }
 
     /// The caller's bytes.

@@ -1,5 +1,7 @@
 """Calls and services."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from conftest import PATIENCE, until
 
@@ -15,6 +17,28 @@ def test_a_request_gets_one_reply(node, ask):
     assert reply.result() == b"HELLO"
     with pytest.raises(tidings.Closed, match="answered already"):
         request.reply(b"again")
+
+
+def test_a_service_refuses_a_caller_outside_its_sources_and_names_it(node, ask, caplog):
+    with pytest.raises(tidings.InvalidArgument, match="trust the realm's key"):
+        node.serve("demo", "p", sources="members")
+    with node.serve("demo", "p", sources=[node.id]) as service:
+        assert ask().exception().reason == "no_responder"
+        own = ThreadPoolExecutor().submit(node.call, "demo", node.id, "p")
+        request = service.next(PATIENCE)
+        assert (request.caller, request.name) == (node.id, None)
+        request.reply(b"")
+        assert own.result() == b""
+    until(lambda: f"refuses the caller {ask.id}" in caplog.text)
+
+
+def test_a_request_has_the_name_of_a_member(team):
+    with tidings.open("alice/node.toml") as alice, tidings.open("bob/node.toml") as bob:
+        service = alice.serve("demo", "p")
+        reply = ThreadPoolExecutor().submit(bob.call, "demo", alice.id, "p")
+        request = service.next(PATIENCE)
+        request.reply(request.name.encode())
+        assert reply.result() == b"bob"
 
 
 def test_a_request_knows_how_long_its_caller_waits(node, ask):

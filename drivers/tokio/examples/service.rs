@@ -5,7 +5,7 @@
 
 use std::pin::pin;
 
-use tidings_tokio::{IncomingCall, Node, RealmId};
+use tidings_tokio::{IncomingCall, Node, RealmId, Sources};
 use tokio::task::JoinSet;
 use tokio::time::{Duration, timeout};
 
@@ -28,7 +28,8 @@ async fn main() -> Result<(), Error> {
 /// Serves until `stop` resolves. A test passes its own node and signal.
 pub(crate) async fn run(node: Node, stop: impl Future) -> Result<(), Error> {
     let (realm, within) = (RealmId::of_name("demo"), Duration::from_secs(10));
-    let service = node.serve(realm, "order", within).await?;
+    let service = node.serve_from(realm, "order", Sources::Members, within);
+    let service = service.await?;
     eprintln!("serving as {}", node.id());
     let (mut stop, mut tasks) = (pin!(stop), JoinSet::new());
     loop {

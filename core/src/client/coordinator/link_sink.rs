@@ -10,7 +10,7 @@ use crate::{Duration, Instant, LinkId};
 pub(super) struct LinkSink<'a> {
     now: Instant,
     links: &'a mut Links,
-    actions: &'a mut Actions,
+    pub(super) actions: &'a mut Actions,
 }
 
 impl<'a> LinkSink<'a> {

@@ -1,16 +1,26 @@
 //! Connects the parts behind a client's services to its frames, links and timers.
 //!
 //! Those parts exist only from the first `serve` on. `calls.rs` reaches them through [`Serving`],
-//! and the application through the methods in `serving.rs`.
+//! and the application through the methods in `serving.rs`. `judging` takes a request from its
+//! arrival to its service's queue.
+
+mod judging;
 
 use super::Client;
 use super::link_sink::LinkSink;
+use super::purpose::Purpose;
 use crate::base::optional::{Optional, Part};
 use crate::call::{CallError, Message, RequestId, Response, ServiceId};
-use crate::client::calls::{Calls, Envelope, Kind, Outages, Received, Services};
+use crate::client::calls::{
+    Callers, Calls, Envelope, Judgement, Kind, Outages, Received, Responder, Services,
+};
+use crate::client::records::Records;
 use crate::client::signature_checks::SignatureChecks;
+use crate::inbound::verdicts::LookupId;
 use crate::wire::Publication;
-use crate::{Entropy, Instant, LinkId, NodeId, Now, RealmId, StationRef, soonest};
+use crate::{
+    AskId, Entropy, Instant, LinkId, NodeId, Now, RealmId, SourceAnswer, StationRef, soonest,
+};
 
 /// What a client needs from its services, which are an [optional](crate::base::optional) part.
 pub(super) trait Serving: Part<State = Services> {
@@ -20,10 +30,13 @@ pub(super) trait Serving: Part<State = Services> {
     fn handle_message(
         &mut self,
         cx: &mut Context<'_>,
-        message: (&Publication<'_>, Message<'_>),
+        message: (LinkId, &Publication<'_>, Message<'_>),
         verify: &mut dyn FnMut(&mut SignatureChecks) -> bool,
         may_be_old: &dyn Fn(ServiceId) -> bool,
     ) -> Option<ServiceId>;
+
+    /// Takes the driver's verdict on a caller. Returns `None` if the question is not open.
+    fn handle_verdict(&mut self, now: Now, ask: AskId, answer: SourceAnswer) -> Option<()>;
 
     /// Notes an event, and returns its realm if it belongs to a mailbox that drains.
     fn handle_event(&mut self, link: LinkId, id: u64) -> Option<RealmId>;
@@ -43,7 +56,8 @@ pub(super) trait Serving: Part<State = Services> {
     /// was open.
     fn handle_sleep(&mut self, cx: &mut Context<'_>) -> bool;
 
-    /// Advances the mailboxes that drain, and queues the refusals that need wait no longer.
+    /// Passes on the requests whose lookups have ended, advances the mailboxes that drain, and
+    /// queues the refusals that need wait no longer.
     fn advance(&mut self, cx: &mut Context<'_>);
 
     /// Whether the caller of a reply may still be reconnecting to a station.
@@ -57,7 +71,10 @@ pub(super) trait Serving: Part<State = Services> {
 
     fn poll_timeout(&self) -> Option<Instant>;
 
-    fn handle_timeout(&mut self, now: Instant);
+    fn handle_timeout(&mut self, now: Now);
+
+    /// Ends every service, request and reply.
+    fn close(&mut self);
 }
 
 /// The other parts that the services use.
@@ -68,6 +85,7 @@ pub(super) struct Context<'a> {
     pub(super) sink: LinkSink<'a>,
     entropy: &'a mut Entropy,
     checks: &'a mut SignatureChecks,
+    records: &'a mut Records<Purpose>,
 }
 
 impl Client {
@@ -79,6 +97,7 @@ impl Client {
             sink: LinkSink::new(self.now.mono, &mut self.links, &mut self.actions),
             entropy: &mut self.entropy,
             checks: &mut self.checks,
+            records: &mut self.records,
         };
         (&mut self.services, cx)
     }
@@ -97,20 +116,27 @@ impl Serving for Services {
     fn handle_message(
         &mut self,
         cx: &mut Context<'_>,
-        message: (&Publication<'_>, Message<'_>),
+        (link, publication, message): (LinkId, &Publication<'_>, Message<'_>),
         verify: &mut dyn FnMut(&mut SignatureChecks) -> bool,
         may_be_old: &dyn Fn(ServiceId) -> bool,
     ) -> Option<ServiceId> {
         let verify = || verify(cx.checks);
-        match (self.responder)
-            .handle_message(cx.now, cx.id, message, verify, may_be_old, cx.entropy)?
-        {
+        let (message, tests) = (
+            (publication, message),
+            (may_be_old, |it| self.replies.answers(it)),
+        );
+        match (self.responder).handle_message(cx.now, cx.id, message, verify, tests, cx.entropy)? {
             Received::Answer(answer) => {
                 self.drains.send_answer(answer, &mut cx.calls.sender);
                 None
             }
-            Received::Ready(service) => Some(service),
+            Received::Request(arrival) => self.judge(cx, link, arrival),
         }
+    }
+
+    fn handle_verdict(&mut self, now: Now, ask: AskId, answer: SourceAnswer) -> Option<()> {
+        let (_, slot, turn) = ask.parts_of();
+        self.end_lookup(now, LookupId { slot, turn }, (answer, None))
     }
 
     fn handle_event(&mut self, link: LinkId, id: u64) -> Option<RealmId> {
@@ -151,6 +177,7 @@ impl Serving for Services {
     }
 
     fn advance(&mut self, cx: &mut Context<'_>) {
+        self.release_judged(cx);
         let lost = (self.drains).advance(cx.now.mono, &mut cx.calls.sender, &mut cx.sink);
         cx.calls.answers_lost += lost;
         while let Some(request) = self.drains.poll_unread() {
@@ -170,12 +197,21 @@ impl Serving for Services {
 
     fn poll_timeout(&self) -> Option<Instant> {
         let replies = soonest(self.drains.poll_timeout(), self.replies.poll_timeout());
-        soonest(self.responder.poll_timeout(), replies)
+        let lookups = self.callers.as_ref().and_then(Callers::poll_timeout);
+        soonest(soonest(self.responder.poll_timeout(), lookups), replies)
     }
 
-    fn handle_timeout(&mut self, now: Instant) {
-        self.responder.handle_timeout(now);
-        self.replies.handle_timeout(now);
+    fn handle_timeout(&mut self, now: Now) {
+        self.responder.handle_timeout(now.mono);
+        self.replies.handle_timeout(now.mono);
+        while let Some(id) = self.callers.as_mut().and_then(|it| it.handle_timeout(now)) {
+            self.judged.push((id, Judgement::Refuse(None)));
+        }
+    }
+
+    fn close(&mut self) {
+        self.replies.give_up_all();
+        (self.responder, self.callers) = (Responder::default(), None);
     }
 }
 
@@ -189,13 +225,13 @@ impl Services {
         response: Response<'_>,
         len: usize,
     ) -> Option<()> {
-        let came = self.responder.came(request)?;
+        let origin = self.responder.origin(request)?;
         let mut reply = self.seal_reply(cx, request, response, &[])?;
         if self.can_take_reply(cx.calls, len) {
             reply.kind = Kind::Reply(request);
             cx.calls.sender.push(&reply);
             let copies = cx.calls.sender.links().len();
-            self.replies.keep(reply, came, len, copies);
+            self.replies.keep(reply, origin, len, copies);
         } else {
             cx.calls.answers_lost += 1;
         }

@@ -9,10 +9,10 @@ use alloc::vec::Vec;
 use super::Endpoint;
 #[cfg(any(doc, feature = "testbed"))]
 use crate::Ready;
-use crate::call::{Call, CallError, CallId, Request, RequestId, ServiceId};
+use crate::call::{Call, CallError, CallId, RefusedCaller, Request, RequestId, ServiceId};
 #[cfg(doc)]
 use crate::{Client, endpoint::Step};
-use crate::{Now, RealmId};
+use crate::{Now, RealmId, Sources};
 
 /// [Calls](crate::call) between nodes.
 impl Endpoint {
@@ -36,8 +36,8 @@ impl Endpoint {
         self.client_mut().cancel_call(call);
     }
 
-    /// Serves a procedure to all nodes that the stations admit to the realm. The node needs no link
-    /// yet. [`Step::Other`] announces requests with [`Ready::Service`].
+    /// Serves a procedure to the default callers of [`Client::serve`]. The node needs no link yet.
+    /// [`Step::Other`] announces requests with [`Ready::Service`].
     ///
     /// # Errors
     /// As for [`Client::serve`]. `Closed` also means that the node is finishing.
@@ -51,6 +51,32 @@ impl Endpoint {
             return Err(CallError::Closed);
         }
         self.client_mut().serve(now, realm, procedure)
+    }
+
+    /// Like [`serve`](Self::serve), for the callers that `sources` accepts.
+    ///
+    /// # Errors
+    /// As for `serve` and [`Client::serve_from`].
+    pub fn serve_from(
+        &mut self,
+        now: Now,
+        realm: RealmId,
+        procedure: &str,
+        sources: Sources,
+    ) -> Result<ServiceId, CallError> {
+        if self.finishing.is_some() {
+            return Err(CallError::Closed);
+        }
+        let can_look_up = self.knows_members || self.client().realm_key(realm).is_some();
+        if sources.needs_lookups() && !can_look_up {
+            return Err(CallError::BadSources);
+        }
+        self.client_mut().serve_from(now, realm, procedure, sources)
+    }
+
+    /// Returns the next warning to log about a service, as [`Client::poll_refused_caller`] does.
+    pub fn poll_refused_caller(&mut self, service: ServiceId) -> Option<RefusedCaller> {
+        self.client_mut().poll_refused_caller(service)
     }
 
     /// Returns the next request of a service. [`Ready::Service`] comes again only after this has

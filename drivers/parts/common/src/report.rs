@@ -1,6 +1,7 @@
 //! Forwards the core's diagnostics to `tracing` and to the application.
 
 use std::fmt;
+use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -52,6 +53,14 @@ impl Reporter {
 impl fmt::Debug for Reporter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Reporter")
+    }
+}
+
+/// Logs a warning with `tracing`, or on standard error if the program has no subscriber for it.
+pub(crate) fn warn(text: fmt::Arguments<'_>) {
+    match dispatcher::get_default(|to| to.is::<NoSubscriber>()) {
+        true => _ = writeln!(std::io::stderr(), "tidings: {text}"),
+        false => tracing::warn!(target: "tidings", "{text}"),
     }
 }
 

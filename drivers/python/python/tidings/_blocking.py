@@ -224,9 +224,13 @@ class Node(BaseNode):
         """
         return wait(self._node.call(realm, target, procedure, body, timeout))
 
-    def serve(self, realm: str, procedure: str) -> "Service":
-        """Offers a procedure, and waits up to 10 seconds until a station passes on its calls."""
-        service = wait(self._node.serve(realm, procedure))
+    def serve(self, realm: str, procedure: str, *, sources: Sources | None = None) -> "Service":
+        """Offers a procedure, and waits up to 10 seconds until a station passes on its calls.
+
+        `sources` chooses the callers, as it chooses the publishers for `read`. The default is the
+        node's file of sources, or else "members" if it trusts the realm's key, or else "open".
+        """
+        service = wait(self._node.serve(realm, procedure, sources))
         return Service(self._lifetime.adopt(service), procedure)
 
     def close(self, timeout: Duration | None = None) -> None:

@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use tidings::{NodeId, RealmId, Sources, topic};
+use tidings::{ClientConfig, NodeId, RealmId, Sources, topic};
 use tidings_store::StateFile;
 
 use crate::StaticResolver;
@@ -16,7 +16,8 @@ use crate::formats::{FileError, parse, realm, textfile};
 const MAX_BYTES: u64 = 1 << 20;
 
 /// The publishers that [`Sources::Members`] and [`Sources::Org`] accept, in the format of
-/// `tidings sub --sources`. The default lists nobody.
+/// `tidings sub --sources`. A node's services accept only these members, unless they name other
+/// sources. The default lists nobody.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SourcesFile(Vec<Realm>);
 
@@ -120,6 +121,13 @@ impl SourcesFile {
             true => Ok(text),
             false => Err("the list exceeds 1 MiB. use a realm key and records".to_owned()),
         }
+    }
+
+    /// Makes each realm's members the default callers of the node's services there.
+    pub(crate) fn add_callers(&self, config: ClientConfig) -> ClientConfig {
+        self.0.iter().fold(config, |config, realm| {
+            config.listed_members(RealmId::of_name(&realm.name), &realm.members)
+        })
     }
 
     /// Adds the publishers to a resolver.

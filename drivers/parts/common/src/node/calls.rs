@@ -9,7 +9,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings::call::{Call, CallError, CallId, Request};
+use tidings::call::{Call, CallError, CallId, Request, RequestId};
 use tidings::{Client, NodeId, Now};
 
 use crate::Hosted;
@@ -92,9 +92,20 @@ impl IncomingCall {
         }
     }
 
-    /// The node that signed the request. The procedure decides whether that node may call it.
+    /// The node that signed the request. The service's sources accept it.
     pub fn caller(&self) -> NodeId {
         self.request.caller
+    }
+
+    /// The name under which the caller was invited. Only the sources `Members`, `Invited` and
+    /// `Name` look it up, and not for this node's own calls.
+    pub fn name(&self) -> Option<&str> {
+        self.request.name.as_deref()
+    }
+
+    #[doc(hidden)]
+    pub fn id(&self) -> RequestId {
+        self.request.id
     }
 
     /// The caller's bytes.

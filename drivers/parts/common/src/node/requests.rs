@@ -8,10 +8,10 @@
 //!
 //! This module serves the drivers of this project. It is not part of the public interface.
 
-use tidings::call::{CallError, Request, ServiceId};
+use tidings::call::{CallError, RefusedCaller, Request, ServiceId};
 use tidings::record::{Found, Query, Record, RecordError, RecordRequest, Stored};
 use tidings::{
-    Client, Item, Notice, Now, Publish, RealmId, Refusal, Refused, SubscriptionId, Ticket,
+    Client, Item, Notice, Now, Publish, RealmId, Refusal, Refused, Sources, SubscriptionId, Ticket,
 };
 
 pub use crate::files::epoch::EpochFailure;
@@ -31,6 +31,11 @@ pub trait NodeHandle: Clone + Send + Sync + 'static {
         let node = self.clone();
         ClientRef::new(move |call| node.with_client(call))
     }
+
+    /// Logs a warning about a service.
+    fn warn(&self, text: std::fmt::Arguments<'_>) {
+        crate::report::warn(text);
+    }
 }
 
 impl NodeHandle for ClientRef {
@@ -38,6 +43,10 @@ impl NodeHandle for ClientRef {
         self.with(call)
     }
 }
+
+/// What a service has for its driver.
+#[derive(Debug)]
+pub struct ServiceItem(Result<Request, RefusedCaller>);
 
 /// A procedure that a node serves. Dropping it ends the service.
 #[derive(Debug)]
@@ -47,12 +56,20 @@ pub struct OpenService<N: NodeHandle> {
 }
 
 impl<N: NodeHandle> OpenService<N> {
-    /// Starts to serve a procedure.
+    /// Starts to serve a procedure. Without `sources`, it has the default callers.
     ///
     /// # Errors
-    /// As for [`Client::serve`].
-    pub fn start(node: &N, realm: RealmId, procedure: &str) -> Result<Self, CallError> {
-        let id = node.with_client(|client, now| client.serve(now, realm, procedure))?;
+    /// As for [`Client::serve_from`].
+    pub fn start(
+        node: &N,
+        realm: RealmId,
+        procedure: &str,
+        sources: Option<Sources>,
+    ) -> Result<Self, CallError> {
+        let id = node.with_client(|client, now| match sources {
+            Some(sources) => client.serve_from(now, realm, procedure, sources),
+            None => client.serve(now, realm, procedure),
+        })?;
         let node = node.clone();
         Ok(Self { node, id })
     }
@@ -67,14 +84,19 @@ impl<N: NodeHandle> OpenService<N> {
         client.service_ready(self.id)?.ok()
     }
 
-    /// Takes the next request. Pass it to [`Self::incoming`] outside the driver's lock.
-    pub fn next_request(&self, client: &mut Client, now: Now) -> Option<Request> {
-        tidings::internal::node::next_request(client, now, self.id)
+    /// Takes the next request or warning. Pass it to [`Self::incoming`] outside the driver's lock.
+    pub fn next_request(&self, client: &mut Client, now: Now) -> Option<ServiceItem> {
+        let warning = client.poll_refused_caller(self.id).map(Err);
+        let request = || tidings::internal::node::next_request(client, now, self.id).map(Ok);
+        warning.or_else(request).map(ServiceItem)
     }
 
-    /// Wraps a request for the application.
-    pub fn incoming(&self, request: Request) -> IncomingCall {
-        IncomingCall::new(self.node.client_ref(), request)
+    /// Wraps a request for the application. It logs a warning instead, and the driver then takes
+    /// the next item.
+    pub fn incoming(&self, item: ServiceItem) -> Option<IncomingCall> {
+        let warn = |refused| self.node.warn(format_args!("{refused}"));
+        let request = item.0.map_err(warn).ok()?;
+        Some(IncomingCall::new(self.node.client_ref(), request))
     }
 
     /// Whether any station passes calls to this service now.

@@ -43,7 +43,9 @@ pub use tidings::internal::node::{FINISH, LASTING};
 use tidings::tls::TlsFaults;
 use tidings::{Client, Group, Now, RealmId};
 
-pub use self::bindings::{ErrorKind, call, call_failure, is_answer_sent, service_accepted};
+pub use self::bindings::{
+    ErrorKind, call, call_failure, check_callers, is_answer_sent, service_accepted,
+};
 use self::failures::FailureLog;
 pub use self::finishing::{STALLED, drain, finish_outbox, leave};
 use self::grants::Follower;

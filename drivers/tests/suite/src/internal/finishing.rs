@@ -125,7 +125,7 @@ pub fn finish_waits_for_the_sends_of_other_threads<D: AbandoningDriver<Node: Nod
     let settings = NodeSettings::new(key(2)).station(&driver.station_address(&station));
     let (node, _runtime) = D::open_mortal(settings.unwrap());
     driver.kill_station(station);
-    let service = OpenService::start(&node, realm(), PROCEDURE).unwrap();
+    let service = OpenService::start(&node, realm(), PROCEDURE, None).unwrap();
     scope(|scope| {
         let send = || driver.send_value(&node, TOPIC, 1);
         let sends = Vec::from_iter((0..50).map(|_| scope.spawn(send)));

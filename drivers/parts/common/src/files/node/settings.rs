@@ -162,6 +162,7 @@ impl NodeConfig {
         let sources = listed.or(sources);
         if let Some(sources) = &sources {
             resolver = sources.add_to(resolver);
+            settings = settings.configure(|config| sources.add_callers(config));
         }
         settings = settings.resolver(resolver);
         settings.context.knows_members = sources.is_some();

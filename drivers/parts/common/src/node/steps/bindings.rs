@@ -76,6 +76,7 @@ pub fn call_failure(error: &CallError) -> Result<&'static str, ErrorKind> {
     Ok(match error {
         CallError::AlreadyServed
         | CallError::BadProcedure
+        | CallError::BadSources
         | CallError::BadTimeout
         | CallError::TooLarge => return Err(ErrorKind::InvalidArgument),
         CallError::Closed => return Err(ErrorKind::Closed),
@@ -102,6 +103,22 @@ pub fn call<N: Driver>(
         let reply = node.poll_client(|client, _| client.poll_reply(call.id()));
         reply.or_else(|| node.is_closed().then_some(Err(CallError::Closed)))
     })
+}
+
+/// Fails if the node has no way to look up the callers of a service.
+///
+/// # Errors
+/// `BadSources`.
+pub fn check_callers(
+    node: &impl Driver,
+    realm: tidings::RealmId,
+    sources: Option<&tidings::Sources>,
+) -> Result<(), CallError> {
+    let lacks_key = || node.lock_client(|client| client.realm_key(realm).is_none());
+    match sources.is_some_and(|it| it.needs_lookups() && lacks_key()) {
+        true if !node.context().knows_members => Err(CallError::BadSources),
+        _ => Ok(()),
+    }
 }
 
 /// The step that waits until a station passes a procedure's calls to this node.

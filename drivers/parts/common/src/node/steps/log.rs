@@ -5,9 +5,6 @@
 //! does not look like a hang.
 
 use std::fmt;
-use std::io::Write;
-
-use tracing::subscriber::NoSubscriber;
 
 /// What a message is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,10 +41,7 @@ impl Log {
     pub(crate) fn warn(self, subject: Subject, text: fmt::Arguments<'_>) {
         match self.0 {
             Some(sink) => sink(subject, text),
-            None if tracing::dispatcher::get_default(|to| to.is::<NoSubscriber>()) => {
-                writeln!(std::io::stderr(), "tidings: {text}").ok();
-            }
-            None => tracing::warn!(target: "tidings", "{text}"),
+            None => crate::report::warn(text),
         }
     }
 }
