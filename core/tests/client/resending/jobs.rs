@@ -40,7 +40,7 @@ impl Publisher {
 
     fn tell(&mut self, station: usize, frame: &Frame<'_>) {
         let far = self.links[station].as_mut().unwrap();
-        far.frame(&mut self.client, at(self.ms), frame).unwrap();
+        _ = far.frame(&mut self.client, at(self.ms), frame).unwrap();
     }
 
     fn line_up(&mut self, request: Publish, mode: Mode) -> Result<Offered, Refusal> {
