@@ -355,14 +355,17 @@ impl Jobs {
             window.settle(is_back.then(|| offer.since.saturating_add(FORWARDED_HOLD)));
             self.mark_due(&job.topic);
         }
-        if is_back && now < job.held_until() && !matches!(job.sender, Sender::Gone) {
+        // The backbone may have brought another station's copy meanwhile, which may run.
+        let has_copy = self.hashes.contains(&(job.rank.2, false));
+        if is_back && !has_copy && now < job.held_until() && !matches!(job.sender, Sender::Gone) {
             job.had_worker = true;
             self.hold(job);
             return None;
         }
         self.prune(&job.topic);
         job.fingerprint.take_if(|_| is_backbone);
-        Some((job, if is_back { Err(QueueFull) } else { answer }))
+        let refusal = if has_copy { Unconfirmed } else { QueueFull };
+        Some((job, if is_back { Err(refusal) } else { answer }))
     }
 
     /// The open offers on a link.
@@ -378,6 +381,9 @@ impl Jobs {
     pub(super) fn remove_link(&mut self, link: LinkId) -> Vec<u64> {
         self.signs.remove_link(link);
         self.silent_peers.remove(&link);
+        for queue in self.queues.values_mut() {
+            queue.windows.remove(&Remote::Peer(link));
+        }
         let held = self.queues.values().flat_map(|queue| queue.held.values());
         let held = held.filter(|job| job.is_from(link));
         for (topic, rank) in Vec::from_iter(held.map(|job| (job.topic.clone(), job.rank))) {

@@ -68,7 +68,7 @@ pub struct StationLimits {
     /// the whole eighth is refused with `too_large`.
     ///
     /// The requests of calls may use another eighth while they wait for a busy target. So may the
-    /// jobs that wait for a worker or for its answer, each of which counts 1 KiB more than its size.
+    /// jobs that wait for a worker or its answer, each of which counts 1 KiB more than its size.
     pub ones_per_link: usize,
     /// Bytes of incomplete incoming frames over all links, not counting the first 64 KiB of each.
     /// Default 64 MiB.

@@ -128,6 +128,19 @@ fn a_job_that_the_backbone_brings_back_to_its_station_is_no_copy() {
 }
 
 #[test]
+fn a_returned_job_is_unconfirmed_if_the_backbone_has_brought_a_copy_meanwhile() {
+    let mut backbone = Backbone::with_worker();
+    backbone.site.submit(1);
+    backbone.site.wait(50);
+    let id = backbone.forwarded();
+    assert_eq!(backbone.offer(1), None);
+    backbone.answer(id, Some(Err(QueueFull)));
+    assert_eq!(backbone.site.answers(), ["published 1 unconfirmed"]);
+    backbone.site.wait(100);
+    assert_eq!(backbone.replies(), [Err(QueueFull)]);
+}
+
+#[test]
 fn a_job_from_the_backbone_is_held_briefly_and_never_forwarded() {
     let mut backbone = Backbone::with_worker();
     assert_eq!(backbone.offer(1), None);

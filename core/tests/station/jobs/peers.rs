@@ -4,7 +4,7 @@ use tidings::code::{CloseReason, OutcomeCode, PublishRefusal};
 use tidings::wire::JobStep::{Taken, Wanted};
 use tidings::wire::capability::MESH;
 use tidings::wire::{FeedOpen, Frame, Interest, InterestEntries, InterestEntry, Published, Role};
-use tidings::{LinkError, StationConfig};
+use tidings::{Action, LinkError, StationConfig};
 
 use super::site::{NEW, OLD, SENDER, Site, job};
 use crate::common::{Far, NOTHING, TOPIC, at, id_of, realm, signer};
@@ -145,9 +145,10 @@ fn a_silent_peer_gets_no_further_job_until_it_answers() {
 }
 
 #[test]
-fn only_the_goodbye_of_a_draining_peer_puts_its_jobs_back() {
+fn only_an_orderly_goodbye_of_a_peer_puts_its_jobs_back() {
     for (reason, text) in [
         (CloseReason::Draining, "queue_full"),
+        (CloseReason::Replaced, "queue_full"),
         (CloseReason::LivenessLost, "unconfirmed"),
     ] {
         let mut site = with_peer(NEW);
@@ -156,6 +157,24 @@ fn only_the_goodbye_of_a_draining_peer_puts_its_jobs_back() {
         site.wait(2000);
         assert_eq!(site.answers(), [format!("published 1 {text}")]);
     }
+}
+
+#[test]
+fn no_job_crosses_a_link_that_the_stations_own_dial_may_replace() {
+    let mut site = with_peer(NEW);
+    let mut actions = std::iter::from_fn(|| site.station.poll_action());
+    let dialled = actions.find_map(|action| match action {
+        Action::Dial { station } => Some(station),
+        _ => None,
+    });
+    let second = Far::connect(&mut site.station, at(0), signer(PEER), dialled, |_| {});
+    site.links.insert(2, second);
+    site.submit(1);
+    site.publish(PEER, &job(2));
+    assert_eq!(site.read(PEER), ["published 2 queue_full"]);
+    site.cut(2);
+    site.wait(10);
+    assert_eq!(site.read(PEER), ["job 1 as 1"]);
 }
 
 #[test]

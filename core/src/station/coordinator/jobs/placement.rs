@@ -111,6 +111,7 @@ impl Station {
         self.next_in_turn(job, Via::Direct, peers, |station, peer| {
             let link = station.mesh.anycast_link(peer, job.bytes.len())?;
             let can_take = job.bytes.len() <= station.links.max_object(link)
+                && !station.mesh.may_replace_link(peer)
                 && (job.batch.is_none() || station.links.has_batches(link))
                 && (station.jobs).may_forward(now.mono, topic, Remote::Peer(link));
             can_take.then_some(Place::Peer(peer, link))
