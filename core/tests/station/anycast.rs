@@ -6,7 +6,7 @@ use tidings::{ClientConfig, Publish, Sources, StationConfig, StationLimits, Subs
 use tidings_sim::Net;
 
 use crate::common::pubsub::{facts, subscribe};
-use crate::common::{Fact, Far, TOPIC, at, counter, realm, secs, signer, station};
+use crate::common::{Fact, Far, TOPIC, at, counter, ms, realm, signer, station};
 
 #[test]
 fn an_anycast_whose_reader_leaves_before_it_was_written_is_a_dead_letter() {
@@ -78,12 +78,21 @@ fn the_workers_of_each_topic_take_turns_when_topics_alternate() {
         let request = Subscribe::new(realm(), topics[n / 2], Sources::Open).worker();
         (worker, subscribe(&mut net, worker, request))
     });
+    let mut jobs = [0; 4];
+    // Each worker asks again as soon as it has taken a job.
+    let mut work = |net: &mut Net| {
+        for ((worker, id), jobs) in workers.iter().zip(&mut jobs) {
+            *jobs += facts(&net.items(*worker, *id)).len();
+        }
+    };
+    work(&mut net);
     for topic in topics.into_iter().cycle().take(20) {
+        net.run_for(ms(100));
         let (now, job) = (net.now(), Publish::new(realm(), topic, &1).unwrap().one());
         net.at(publisher).publish(now, job).unwrap();
+        net.run_for(ms(100));
+        work(&mut net);
     }
-    net.run_for(secs(1));
-    let jobs = workers.map(|(worker, id)| facts(&net.items(worker, id)).len());
     assert_eq!(jobs, [5; 4]);
 }
 

@@ -2,5 +2,6 @@
 
 mod alone;
 mod backbone;
+mod clients;
 mod peers;
 mod site;

@@ -49,7 +49,7 @@ fn a_client_receives_the_precise_refusal() {
     ] {
         let now = net.now();
         let ticket = net.at(client).publish(now, request).expect("room");
-        net.run_for(secs(1));
+        net.run_for(secs(3));
         assert_eq!(net.settled(client), [(ticket, outcome)]);
     }
 }

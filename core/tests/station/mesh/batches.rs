@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use tidings::{Batches, Outcome, StationLimits};
 
 use crate::common::{NOTHING, TOPIC};
-use crate::mesh::net::{MeshNet, Reader, limits, member};
+use crate::mesh::net::{MeshNet, Reader, limits, member, pushing};
 
 /// A reader that joins within a sequence holds its first facts for less than this.
 const FIRST_FACTS_MS: u64 = 2000;
@@ -174,7 +174,7 @@ fn an_old_worker_gets_its_share_of_anycasts() {
     mesh.batches = Batches::Sign;
     let new = mesh.worker(&[1]);
     mesh.send(publisher, 10, TOPIC, true);
-    assert_eq!([old, new].map(|worker| mesh.items(worker).len()), [5, 5]);
+    assert_eq!(mesh.work([old, new]).map(|jobs| jobs.len()), [5, 5]);
 }
 
 #[test]
@@ -189,8 +189,9 @@ fn a_full_window_makes_a_batching_publisher_wait() {
 }
 
 #[test]
-fn a_burst_of_anycasts_waits_for_a_worker_until_it_stalls() {
-    let mut mesh = mesh(1);
+fn a_burst_of_pushed_anycasts_waits_for_a_worker_until_it_stalls() {
+    let mut mesh = MeshNet::of([pushing(member(0, 1).batch_signatures(true))]);
+    mesh.batches = Batches::Sign;
     let (publisher, worker) = (mesh.node(&[0]), mesh.worker(&[0]));
     mesh.send(publisher, 200, TOPIC, true);
     assert_eq!(mesh.items(worker).len(), 200);

@@ -208,8 +208,8 @@ fn a_resumed_subscription_gets_what_its_node_has_seen_before() {
 }
 
 #[test]
-fn an_anycast_passes_over_a_worker_without_credit() {
-    let mut mesh = MeshNet::new(1);
+fn a_pushed_anycast_passes_over_a_worker_without_credit() {
+    let mut mesh = MeshNet::pushing(1);
     let [busy, idle, publisher] = [(); 3].map(|()| mesh.node(&[0]));
     let busy = subscribed(&mut mesh, busy, pausing(1).worker());
     let idle = subscribed(&mut mesh, idle, pausing(100).worker());

@@ -172,7 +172,7 @@ fn a_full_disk_refuses_publications_serves_reads_and_recovers() {
     let reader = reader(&mut mesh, &[0], open().history(Start::Oldest).worker());
     assert_eq!(mesh.words(reader), with(&[], 1..=3, &["caught_up"]));
     mesh.send(impatient, 1, TOPIC, true);
-    assert_eq!(mesh.words(reader), ["1"]);
+    assert_eq!(mesh.jobs(reader), ["1"]);
     store(&mut mesh, 0).log.is_full = false;
     mesh.run(3000);
     assert!(mesh.stations[0].status().accepting);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut, Index, IndexMut};
 
 use tidings::code::CloseReason;
+use tidings::internal::sim::set_jobs;
 use tidings::{
     Batches, Client, ClientConfig, Duration, Item, NodeId, Notice, Now, Outcome, Publish, Sources,
     Station, StationConfig, StationLimits, Subscribe, SubscriptionId, WallMs,
@@ -29,6 +30,12 @@ pub(crate) fn limits(change: impl FnOnce(&mut StationLimits)) -> StationLimits {
 pub(crate) fn member(host: usize, stations: usize) -> StationConfig {
     let config = StationConfig::new(signer(host as u64)).mesh_name("test");
     (0..stations).map(id).fold(config, StationConfig::peer)
+}
+
+/// Makes a station push its jobs, as release 0.2.0 does.
+pub(crate) fn pushing(mut config: StationConfig) -> StationConfig {
+    set_jobs(&mut config, false);
+    config
 }
 
 /// The network, indexed by its stations.
@@ -91,6 +98,11 @@ impl DerefMut for MeshNet {
 impl MeshNet {
     pub(crate) fn new(stations: usize) -> Self {
         Self::limited(stations, |_| {})
+    }
+
+    /// Stations that push their jobs.
+    pub(crate) fn pushing(stations: usize) -> Self {
+        Self::of((0..stations).map(|host| pushing(member(host, stations))))
     }
 
     pub(crate) fn limited(stations: usize, change: fn(&mut StationLimits)) -> Self {
@@ -216,6 +228,26 @@ impl MeshNet {
 
     pub(crate) fn items(&mut self, (host, stream): Reader) -> Vec<Item> {
         items(self.client(host), stream)
+    }
+
+    /// Lets the readers poll in turn, until none has had an item for 100 ms.
+    pub(crate) fn work<const N: usize>(&mut self, readers: [Reader; N]) -> [Vec<Item>; N] {
+        let (mut taken, mut idle) = (readers.map(|_| Vec::new()), 0);
+        while idle <= 2 {
+            idle += 1;
+            for (reader, taken) in readers.into_iter().zip(&mut taken) {
+                let items = self.items(reader);
+                idle = if items.is_empty() { idle } else { 0 };
+                taken.extend(items);
+            }
+            self.run(if idle == 0 { 0 } else { 50 });
+        }
+        taken
+    }
+
+    /// Lets one worker take all the jobs that wait for it.
+    pub(crate) fn jobs(&mut self, worker: Reader) -> Vec<String> {
+        words(&self.work([worker])[0])
     }
 
     pub(crate) fn words(&mut self, reader: Reader) -> Vec<String> {

@@ -5,7 +5,7 @@ use tidings::wire::Via;
 use tidings::{DeadLetterReason, Item, Outcome, Sources, StationRef};
 
 use crate::common::{Far, NOTHING, TOPIC, at, lagging, move_to, realm, signer, station};
-use crate::mesh::net::{MeshNet, id, member};
+use crate::mesh::net::{MeshNet, id, limits, member, pushing};
 
 #[test]
 fn a_publication_is_one_frame_per_interested_station() {
@@ -81,8 +81,8 @@ fn a_nodes_copy_is_forwarded_after_a_peers_copy() {
 }
 
 #[test]
-fn ten_anycasts_land_four_three_three() {
-    let mut mesh = MeshNet::new(3);
+fn ten_pushed_anycasts_land_four_three_three() {
+    let mut mesh = MeshNet::pushing(3);
     let (workers, publisher) = ([0, 1, 2].map(|n| mesh.worker(&[n])), mesh.node(&[0]));
     mesh.send(publisher, 10, TOPIC, true);
     assert_eq!(workers.map(|worker| mesh.words(worker).len()), [4, 3, 3]);
@@ -90,7 +90,7 @@ fn ten_anycasts_land_four_three_three() {
 
 #[test]
 fn forwarded_anycasts_do_not_disturb_the_rotation() {
-    let mut mesh = MeshNet::new(2);
+    let mut mesh = MeshNet::pushing(2);
     let (workers, publishers) = (
         [0, 1].map(|n| mesh.worker(&[n])),
         [0, 1].map(|n| mesh.node(&[n])),
@@ -103,8 +103,8 @@ fn forwarded_anycasts_do_not_disturb_the_rotation() {
 }
 
 #[test]
-fn a_burst_of_anycasts_waits_for_the_remote_worker() {
-    let mut mesh = MeshNet::new(2);
+fn a_burst_of_pushed_anycasts_waits_for_the_remote_worker() {
+    let mut mesh = MeshNet::pushing(2);
     let (worker, publisher) = (mesh.worker(&[1]), mesh.node(&[0]));
     mesh.send(publisher, 200, TOPIC, true);
     assert_eq!(mesh.words(worker).len(), 200);
@@ -135,8 +135,8 @@ fn a_broadcast_that_finds_nobody_after_its_hop_is_a_dead_letter() {
 }
 
 #[test]
-fn a_departed_worker_gets_no_anycast_once_the_peer_knows() {
-    let mut mesh = MeshNet::new(2);
+fn a_departed_worker_gets_no_pushed_anycast_once_the_peer_knows() {
+    let mut mesh = MeshNet::pushing(2);
     let (worker, publisher) = (mesh.worker(&[1]), mesh.node(&[0]));
     let now = mesh.now();
     assert_eq!(mesh.client(worker.0).unsubscribe_all(now), 1);
@@ -172,7 +172,8 @@ fn back_pressure_crosses_the_hop() {
 #[test]
 fn a_stalled_subscriber_delays_the_feed_only_briefly() {
     for one in [false, true] {
-        let mut mesh = MeshNet::limited(2, |l| l.ring_items = 256);
+        let config = |host| member(host, 2).limits(limits(|l| l.ring_items = 256));
+        let mut mesh = MeshNet::of([0, 1].map(config).map(pushing));
         let (stalled, publisher) = (mesh.worker(&[1]), mesh.node(&[0]));
         let host = mesh.node(&[1]);
         let other = mesh.subscribe(host, "other");
@@ -191,7 +192,7 @@ fn a_stalled_subscriber_delays_the_feed_only_briefly() {
 
 #[test]
 fn a_new_worker_gets_no_gap_while_one_peer_is_slower() {
-    let mut mesh = MeshNet::new(3);
+    let mut mesh = MeshNet::pushing(3);
     let (host, publisher) = (mesh.node(&[1]), mesh.node(&[0]));
     mesh.stalled.insert((2, 1));
     let worker = mesh.request(host, lagging(realm(), TOPIC, Sources::Open).worker());

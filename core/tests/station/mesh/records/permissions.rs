@@ -45,7 +45,7 @@ fn anycast_needs_permission_on_both_sides() {
     let [worker, stranger] = [0, 0].map(|station| mesh.worker(&[station]));
     assert_eq!(outcome(&mut mesh, worker.0, true), NOT_PERMITTED);
     mesh.send(writer, 4, TOPIC, true);
-    assert_eq!(mesh.words(worker), ["1", "2", "3", "4"]);
+    assert_eq!(mesh.jobs(worker), ["1", "2", "3", "4"]);
     assert_eq!(mesh.words(stranger), ["subscription_refused"]);
 }
 
