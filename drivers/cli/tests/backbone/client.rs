@@ -54,8 +54,8 @@ async fn a_station_replaces_a_client_whose_task_has_panicked() {
             sleep(Duration::from_millis(100)).await;
         }
     };
-    timeout(TIMEOUT, anycast).await.unwrap();
-    read_until(&mut reader, "1").await;
+    let (sent, _) = tokio::join!(timeout(TIMEOUT, anycast), read_until(&mut reader, "1"));
+    sent.unwrap();
 
     // The station also listens for the revocations of other stations again. It has none to answer
     // with, so the question times out.

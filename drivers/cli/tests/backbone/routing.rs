@@ -6,12 +6,14 @@ use tidings::call::{Call, CallError};
 use tidings::code::PublishRefusal;
 use tidings::record::{Query, RecordDraft, Statement, Subject};
 use tidings::{Item, Outcome, WallMs};
-use tidings_tokio::generate_key;
+use tidings_tokio::{Node, Subscription, generate_key};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::task::block_in_place;
 use tokio::time::{sleep, timeout};
 
 use crate::backbone::nats::Nats;
-use crate::backbone::nodes::{connect, fact, publish, read_until, realm, request, subscribe};
-use crate::common::TIMEOUT;
+use crate::backbone::nodes::{connect, fact, publish, realm, request, subscribe};
+use crate::common::{Station, TIMEOUT};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_anycast_reaches_one_worker_whatever_their_filters() {
@@ -32,21 +34,72 @@ async fn each_anycast_reaches_one_worker_whatever_their_filters() {
         subscribe(&a, request("*/a").worker()).await,
         subscribe(&b, request("demo/**").worker()).await,
     ];
-    let pending: Vec<_> = (0..100)
-        .map(|job| publisher.try_publish(fact(job).one()).unwrap())
-        .collect();
-    for outcome in pending {
-        assert_eq!(outcome.await, Outcome::Routed { subscribers: 1 });
+    let (taken, mut jobs) = unbounded_channel();
+    for (index, worker) in workers.into_iter().enumerate() {
+        tokio::spawn(work(worker, index, taken.clone()));
     }
-    publish(&publisher, 100..101).await;
-    let mut jobs = Vec::new();
-    for mut worker in workers {
-        let words = read_until(&mut worker, "100").await;
-        assert_ne!(words, "100", "each worker gets a share");
-        jobs.extend(words.split(' ').map(|word| word.parse::<u64>().unwrap()));
+    // A station prefers its own workers. This one has none, so NATS chooses for each job.
+    let third = nats.station(&[]);
+    let publisher = connect(&third).await;
+    let mut shares = [0; 2];
+    for job in 0..100 {
+        let outcome = publisher.publish(fact(job).one()).await.unwrap();
+        assert_eq!(outcome, Outcome::Routed { subscribers: 1 });
+        let (index, number) = jobs.recv().await.unwrap();
+        assert_eq!(number, job);
+        shares[index] += 1;
     }
-    jobs.sort_unstable();
-    assert_eq!(jobs, Vec::from_iter((0..=100).chain([100])));
+    assert!(jobs.is_empty() && !shares.contains(&0), "{shares:?}");
+}
+
+/// Reports each job that a worker takes, with the worker's index.
+async fn work(mut worker: Subscription, index: usize, taken: UnboundedSender<(usize, u64)>) {
+    while let Some(item) = worker.next().await {
+        if let Item::Fact(job) = item {
+            taken.send((index, job.decode().unwrap())).ok();
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn orderly_restarts_of_the_workers_stations_lose_no_job_and_repeat_none() {
+    let Some(nats) = Nats::start("") else { return };
+    let (home, mut stations) = (nats.station(&[]), [(); 2].map(|()| nats.station(&[])));
+    let builder = Node::builder(generate_key().unwrap());
+    let sender = builder.station(&home.address).unwrap().start().unwrap();
+    let (taken, mut jobs) = unbounded_channel();
+    let start_worker = async |station: &Station| {
+        let worker = subscribe(station, request("demo/a").worker()).await;
+        tokio::spawn(work(worker, 0, taken.clone()))
+    };
+    let mut workers = [
+        start_worker(&stations[0]).await,
+        start_worker(&stations[1]).await,
+    ];
+    let (mut sent, mut seen) = (0, Vec::new());
+    for index in (0..20).map(|round| round % 2) {
+        let burst = (sent..sent + 30).map(|job| sender.try_publish(fact(job).one()).unwrap());
+        let outcomes = Vec::from_iter(burst);
+        sent += 30;
+        while seen.len() as u64 <= sent - 30 {
+            seen.push(timeout(TIMEOUT, jobs.recv()).await.unwrap().unwrap().1);
+        }
+        stations[index].process.signal("TERM");
+        assert_eq!(block_in_place(|| stations[index].process.wait(TIMEOUT)), 0);
+        for outcome in outcomes {
+            assert_eq!(outcome.await, Outcome::Routed { subscribers: 1 });
+        }
+        workers[index].abort();
+        stations[index] = block_in_place(|| nats.station(&[]));
+        workers[index] = start_worker(&stations[index]).await;
+    }
+    while (seen.len() as u64) < sent {
+        seen.push(timeout(TIMEOUT, jobs.recv()).await.unwrap().unwrap().1);
+    }
+    seen.extend(std::iter::from_fn(|| jobs.try_recv().ok()).map(|(_, job)| job));
+    seen.sort_unstable();
+    assert_eq!(seen, Vec::from_iter(0..sent));
 }
 
 #[tokio::test(flavor = "multi_thread")]
