@@ -113,7 +113,8 @@ pub struct Options {
     /// when a reader reads, so only such a run has the same trace under every [`Habit`]. The other
     /// kinds of run ignore this.
     pub without_credit: bool,
-    /// Whether all stations lack the capability for jobs, and so push them as they push calls.
+    /// Whether all stations lack the capability for jobs, and so push them as they push calls. In
+    /// a mesh or on a backbone, every reader is then a worker.
     pub without_jobs: bool,
     /// Whether the seed generates a kept realm whose disks fail or damage entries, and whose clocks
     /// jump.

@@ -15,6 +15,9 @@ use crate::run::Run;
 /// How long a publication may stay unsettled while no station answers anything.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The same for a job, which a station with that capability holds until a worker has answered.
+const JOB_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// How long a backlog may stay unsettled after an answer.
 const BACKLOG_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -34,7 +37,9 @@ impl Run {
             let Some((at, outcome)) = made.settled.first().copied() else {
                 continue;
             };
-            let mut deadline = made.at.saturating_add(TIMEOUT);
+            let may_be_held = made.one && self.oracle.runs.iter().any(|run| run.has_jobs);
+            let timeout = if may_be_held { JOB_TIMEOUT } else { TIMEOUT };
+            let mut deadline = made.at.saturating_add(timeout);
             for answered in &client_run.answered_at {
                 if *answered <= deadline {
                     deadline = deadline.max(answered.saturating_add(BACKLOG_ANSWER_TIMEOUT));

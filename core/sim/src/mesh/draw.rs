@@ -80,7 +80,7 @@ impl Scenario {
     /// In most seeds, every reader is a worker, and every station has the capability for jobs.
     pub(super) fn draw_workers(&mut self, without_jobs: bool) {
         let draw = &mut Draw(rng(self.seed, "mesh jobs"));
-        let (has_readers, is_mixed) = (draw.once_in(3), draw.once_in(5));
+        let (has_readers, is_mixed) = (draw.once_in(3) && !without_jobs, draw.once_in(5));
         let nodes = 0..self.nodes.len();
         self.workers = nodes.filter(|_| !has_readers || draw.once_in(2)).collect();
         for plan in &mut self.stations {

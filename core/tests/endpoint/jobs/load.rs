@@ -42,18 +42,22 @@ fn busy_workers_hold_up_no_other_fact_and_fill_no_memory() {
         pool.submit(150);
         let mut usage = Vec::new();
         for second in 0..60 {
-            let submitted =
-                (pool.bed).with(sender, |node, now| node.submit(now, READINGS, &second));
-            submitted.unwrap();
+            // The stations keep these facts, so none is sent while the memory is measured.
+            if (15..45).contains(&second) {
+                pool.run_for(SECOND);
+                usage.push(memory(&mut pool));
+                continue;
+            }
+            let sent = (pool.bed).with(sender, |node, now| node.submit(now, READINGS, &second));
+            sent.unwrap();
             pool.run_for(SECOND);
-            assert_eq!(pool.bed.facts(desk).len(), second + 1);
-            usage.push(memory(&mut pool));
+            let last = pool.bed.facts(desk).pop().unwrap();
+            assert_eq!(last.decode::<u32>().unwrap(), second);
         }
         assert_eq!((pool.taken.len(), pool.unsettled()), (2, 148));
-        // Each job goes back and forth every 2 s, so a leak would grow by far more than the facts.
-        let most = |seconds: &[usize]| seconds.iter().max().copied().unwrap();
-        let (early, late) = (most(&usage[..30]), most(&usage[30..]));
-        assert!(late < early + 30 * 1000, "{usage:?}");
+        // Each job of the window goes back and forth every 2 s.
+        let (early, late) = usage.split_at(15);
+        assert!(late.iter().max() <= early.iter().max(), "{usage:?}");
         let names_cause = |report: &String| report == "publication_delayed: queue_full";
         assert!(pool.reports.iter().any(names_cause), "{:?}", pool.reports);
         pool.job_time = Duration::ZERO;
