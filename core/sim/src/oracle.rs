@@ -673,7 +673,10 @@ impl Oracle {
         let (mut backlog, mut begun) = (0..0, BTreeSet::new());
         for hold in earlier.filter(|hold| hold.accepted.is_some()) {
             known = Some(hold.known);
-            let arrived = hold.arrived.iter().filter_map(|(number, _)| {
+            // A job overtakes a replay, and moves no position.
+            let is_event = |(number, _): &&(u32, _)| !self.publications[*number as usize].one;
+            let events = hold.arrived.iter().filter(is_event);
+            let arrived = events.clone().filter_map(|(number, _)| {
                 let place = admitted.iter().position(|(of, _)| of == number);
                 place.map(|place| place + 1)
             });
@@ -682,7 +685,7 @@ impl Oracle {
             start = start.max(Some(read.max(from)));
             backlog = hold.backlog.start.max(read)..hold.backlog.end;
             let topic = |(number, _): &(u32, _)| self.publications[*number as usize].topic;
-            begun = hold.arrived.iter().map(topic).collect();
+            begun = events.map(topic).collect();
             begun.extend(&hold.begun);
         }
         // A commit can date from any time in the earlier run.

@@ -77,6 +77,16 @@ const SEEDS: &[(u64, u64, &str)] = &[
         "a station must refuse an anycast that is too long for its subscriber",
     ),
     (
+        587,
+        0xb483_d993_3103_f88c,
+        "a job waits 10 s for a suspended station",
+    ),
+    (
+        1460,
+        0x4953_2f46_fc43_f7ec,
+        "a job overtakes a replay whose link is then cut",
+    ),
+    (
         12628,
         0x1563_e869_e7e6_801a,
         "more late facts precede the join point than the lane can track",
