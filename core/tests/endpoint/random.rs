@@ -4,8 +4,8 @@
 //! remaining steps and the violation. `TIDINGS_RANDOM_SEEDS` selects the seeds, as a count such as
 //! `5000` or as a range such as `17..18`.
 //!
-//! The random runs of the tokio driver share all modules but `application`, `outbox`, `run` and
-//! `situations`.
+//! The random runs of the tokio driver share all modules but `application`, `jobs`, `outbox`,
+//! `run` and `situations`.
 
 mod application;
 mod basic;

@@ -60,7 +60,7 @@ impl Run {
         })
     }
 
-    /// Whether the station's limits or a worker explain a refusal. The oracle checks all other reasons.
+    /// Whether a limit or a worker explains a refusal. The oracle checks all other reasons.
     fn may_refuse(&self, station: usize, number: u32, reason: PublishRefusal) -> bool {
         let limits = self.station_limits(station);
         let anycast = self.oracle.publications[number as usize].one;

@@ -169,7 +169,7 @@ impl Backbone {
         stored
     }
 
-    /// Passes on what one station has forwarded or replied, and gives it the results that it awaits.
+    /// Passes on what one station has forwarded or replied, and gives it the results so far.
     fn carry_anycasts(&mut self, net: &mut Net, index: usize) {
         let (true_time, now) = (net.true_time(), net.now_of(index));
         for (to, reply) in core::mem::take(&mut self.paths[index].driver.replies) {

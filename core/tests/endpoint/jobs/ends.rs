@@ -103,7 +103,10 @@ fn assert_costs_one_job_for_each_station(fault: fn(&mut Testbed, Host), wakes: b
             }
             let failures = pool.failures(SECOND);
             let stations = if layout == Layout::Mesh { 2 } else { 1 };
-            let is_unknown = |(_, error): &(u32, Error)| matches!(error, Error::NotAccepted(it) if it.unknown == 1);
+            let is_unknown = |(_, error): &(u32, Error)| match error {
+                Error::NotAccepted(it) => it.unknown == 1,
+                _ => false,
+            };
             assert!(failures.len() <= stations, "{failures:?}");
             assert!(failures.iter().all(is_unknown), "{failures:?}");
             assert!(taken + failures.len() >= pool.submitted as usize);

@@ -116,6 +116,7 @@ pub(super) enum Step {
     FailDisk(Who, u64),
     Stop(Who),
     /// A station ends in order, and starts again after `Recover`.
+    #[allow(dead_code, reason = "the runs of the tokio driver draw no such step")]
     Drain(usize),
     Suspend(Who),
     /// Sets the error of a clock, in seconds.
