@@ -86,7 +86,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
         args: &args,
         realm,
         ledger: &ledger,
-        in_flight: InFlight::new(&node, &args.node, &ledger),
+        in_flight: InFlight::new(&node, &args.node, &ledger).of_jobs(args.one),
         node: &node,
         has_outbox: outbox.is_some(),
         next_send: Instant::now(),
@@ -120,8 +120,8 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     if ledger.no_subscriber.get() > 0 {
         log("some publications had no subscriber. to receive them, start tidings sub first");
     }
-    if ledger.lacked_worker() {
-        log("some anycasts found no worker, and reached nobody. start tidings sub --worker first");
+    if let Some(advice) = ledger.advice_for_jobs() {
+        log(advice);
     }
     result.and(synced).map(|()| ledger.exit())
 }

@@ -45,8 +45,8 @@ pub(crate) struct PubArgs {
     /// What to do with a line that is not UTF-8, not JSON or too large
     #[arg(long, value_name = "ACTION", value_enum, ignore_case = true, default_value_t = OnInvalid::Stop, conflicts_with = "raw")]
     pub(crate) on_invalid: OnInvalid,
-    /// Deliver each publication to one sub --worker, in rotation; without ordering or gap notices.
-    /// Exits with 4 if one finds no worker
+    /// Hand each publication to one free sub --worker, in any order. Waits while workers are busy.
+    /// Exits with 4 if there is no worker, or none takes a job for the time of --wait
     #[arg(long)]
     pub(crate) one: bool,
     /// Maximum publications per second, such as 1000 or 0.5

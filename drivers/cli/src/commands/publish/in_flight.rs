@@ -3,13 +3,17 @@
 //!
 //! The node resends what it has taken. This file gives it no new input during an outage, because
 //! that input would start to expire, and its fate would become unknown.
+//!
+//! The jobs of `--one` are answered in any order, and wait for as long as workers take others. A
+//! refused job has not run, so the log names its line.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use tidings::code::PublishRefusal;
 use tidings::outbox::Cause;
-use tidings::{Outcome, Publish, Refused};
-use tidings_common::node::line::{Mode, Place};
+use tidings::{Outcome, Publish, Refusal, Refused};
+use tidings_common::node::line::{LineHost, LineState, Mode, Place};
 use tidings_common::node::{line_error, line_up};
 use tidings_tokio::{Node, NodeError, Pending};
 use tokio::time::{Instant, sleep};
@@ -28,6 +32,11 @@ const MAX_PENDING: usize = 4096;
 const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(1);
 /// The longest time between two such checks while a publication waits.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a run that stops waits for the answers to its jobs. A station holds one for 2 s.
+const LAST_JOB_ANSWERS: Duration = Duration::from_secs(3);
+
+const UNKNOWN: &str = "may or may not have arrived";
+const NOT_TAKEN: &str = "reached no worker";
 
 /// Why a publication was not sent.
 #[derive(Debug)]
@@ -59,8 +68,9 @@ pub(crate) struct InFlight<'a> {
     checked_at: Instant,
     /// Whether the node has resent a publication in vain for the whole time of `--wait`.
     has_lapsed: bool,
-    /// The first and the last line of the current run of unknown outcomes.
-    unknown: Option<(u64, u64)>,
+    /// The current run of failed lines: its first line, its last one, and their fate.
+    failed: Option<(u64, u64, &'static str)>,
+    are_jobs: bool,
 }
 
 impl<'a> InFlight<'a> {
@@ -74,8 +84,14 @@ impl<'a> InFlight<'a> {
             has_taken_last: false,
             checked_at: Instant::now(),
             has_lapsed: false,
-            unknown: None,
+            failed: None,
+            are_jobs: false,
         }
+    }
+
+    /// Says whether the publications are jobs.
+    pub(super) fn of_jobs(self, are_jobs: bool) -> Self {
+        Self { are_jobs, ..self }
     }
 
     /// Publishes `request`, waiting for room, for keys and through an outage. After a cancellation
@@ -92,8 +108,11 @@ impl<'a> InFlight<'a> {
             }
             false => (&mut place).await,
         };
-        let refused = |it: Refused<_>| line_error(self.node, Mode::Enqueue, it.reason);
-        self.add_pending(taken.map_err(refused).map_err(Unsent::Refused)?, line);
+        let taken = taken.map_err(|refused| match refused.reason {
+            Refusal::WorkersBusy { .. } => Unsent::GaveUp(self.give_up()),
+            reason => Unsent::Refused(line_error(self.node, Mode::Enqueue, reason)),
+        });
+        self.add_pending(taken?, line);
         Ok(())
     }
 
@@ -105,6 +124,7 @@ impl<'a> InFlight<'a> {
         }
         let linked = self.wait_for_link().await;
         if linked.is_err()
+            && !self.are_jobs
             && let Some(taken) = self.withdraw()
         {
             // It would otherwise wait for the whole time once more.
@@ -169,10 +189,12 @@ impl<'a> InFlight<'a> {
         let refusal = (self.node.status().last_refusal).or_else(|| self.ledger.last_refusal());
         let refusal = refusal.filter(|_| node::is_connected(self.node));
         // Each later publication would wait for the rest of its own time.
-        for unsettled in &self.pending {
-            unsettled.outcome.cancel().ok();
+        match self.are_jobs {
+            true => self.stop_resending_jobs(),
+            false => (self.pending.iter()).for_each(|it| _ = it.outcome.cancel()),
         }
         let exit = match node::is_connected(self.node) {
+            true if self.are_jobs => Exit::Refused,
             true => self.ledger.exit(),
             false => Exit::NoStation,
         };
@@ -181,11 +203,20 @@ impl<'a> InFlight<'a> {
             || "check the stations".into(),
             |it| Cause::Refused(it).to_string(),
         );
-        let line = format!(
-            "gave up: no station accepted a publication within {waited}. {next}, or resend for \
-             longer with --wait"
-        );
+        let what = match self.are_jobs {
+            true => "no worker took a job",
+            false => "no station accepted a publication",
+        };
+        let line =
+            format!("gave up: {what} within {waited}. {next}, or resend for longer with --wait");
         Failure::new(exit, line)
+    }
+
+    /// Lets the node settle each job with its last answer. Cancelling would make that unknown.
+    fn stop_resending_jobs(&self) {
+        self.node.with_line(|state, now| {
+            state.with_client(|client| client.finish(now, Some(LAST_JOB_ANSWERS), false))
+        });
     }
 
     /// Waits for all outcomes, and names the lines that have none. A signal shortens the wait.
@@ -203,17 +234,34 @@ impl<'a> InFlight<'a> {
             () = self.settle_unless_stopped() => {}
             () = log_outages => {}
         }
-        while let Some(unanswered) = self.pending.pop_front() {
-            self.add_unknown(unanswered.line);
+        while let Some(unanswered) = self.pending.front_mut() {
+            // An answer can have overtaken an older one.
+            if let Some(outcome) = ready(&mut unanswered.outcome) {
+                self.settle_oldest(outcome);
+            } else if let Some(unanswered) = self.pending.pop_front() {
+                self.add_failed(unanswered.line, UNKNOWN);
+            }
         }
-        self.log_unknown();
+        self.log_failed();
     }
 
     async fn settle_unless_stopped(&mut self) {
-        let mut all = std::pin::pin!(async { while self.settle_next().await {} });
-        if Shutdown::cancels(&mut all).await.is_none() {
-            Shutdown::last_answers(all).await;
+        if Shutdown::cancels(self.settle_rest()).await.is_some() {
+            return;
         }
+        if !self.are_jobs {
+            Shutdown::last_answers(self.settle_rest()).await;
+            return;
+        }
+        self.stop_resending_jobs();
+        tokio::select! {
+            () = self.settle_rest() => {}
+            () = Shutdown::urgent() => {}
+        }
+    }
+
+    async fn settle_rest(&mut self) {
+        while self.settle_next().await {}
     }
 
     /// Waits for the oldest outcome and records it. Returns false if none is due. Cancel safe.
@@ -231,26 +279,37 @@ impl<'a> InFlight<'a> {
             return;
         };
         self.ledger.settle(outcome);
-        let is_accepted = outcome.accepted().is_ok();
-        self.has_lapsed |= !is_accepted && since.elapsed() >= node::outage_timeout(self.args);
-        match is_accepted || matches!(outcome, Outcome::Refused(_)) {
-            true => self.log_unknown(),
-            false => self.add_unknown(line),
-        }
-    }
-
-    fn add_unknown(&mut self, line: Option<u64>) {
-        if let Some(line) = line {
-            self.unknown.get_or_insert((line, line)).1 = line;
-        }
-    }
-
-    fn log_unknown(&mut self) {
-        let lines = match self.unknown.take() {
-            Some((first, last)) if first < last => format!("lines {first} to {last}"),
-            Some((only, _)) => format!("line {only}"),
-            None => return,
+        // A job that fails for another reason may merely have waited for its turn.
+        let was_resent = match outcome {
+            Outcome::Refused(PublishRefusal::Draining | PublishRefusal::QueueFull) => true,
+            _ => outcome.accepted().is_err() && !self.are_jobs,
         };
-        log(format_args!("{lines} may or may not have arrived"));
+        self.has_lapsed |= was_resent && since.elapsed() >= node::outage_timeout(self.args);
+        match outcome {
+            Outcome::Refused(_) if self.are_jobs => self.add_failed(line, NOT_TAKEN),
+            Outcome::NoSubscriber | Outcome::Refused(_) | Outcome::Routed { .. } => {
+                self.log_failed()
+            }
+            _ => self.add_failed(line, UNKNOWN),
+        }
+    }
+
+    fn add_failed(&mut self, line: Option<u64>, fate: &'static str) {
+        if self.failed.is_some_and(|(.., before)| before != fate) {
+            self.log_failed();
+        }
+        if let Some(line) = line {
+            self.failed.get_or_insert((line, line, fate)).1 = line;
+        }
+    }
+
+    fn log_failed(&mut self) {
+        match self.failed.take() {
+            Some((first, last, fate)) if first < last => {
+                log(format_args!("lines {first} to {last} {fate}"))
+            }
+            Some((only, _, fate)) => log(format_args!("line {only} {fate}")),
+            None => {}
+        }
     }
 }

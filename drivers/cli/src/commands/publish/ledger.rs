@@ -153,9 +153,20 @@ impl Ledger {
         self.last_refusal.get()
     }
 
-    /// Whether the last refusal is that of an anycast without a worker.
-    pub(super) fn lacked_worker(&self) -> bool {
-        self.last_refusal.get() == Some(PublishRefusal::NoWorker)
+    /// The next step, if the last refusal is that of a job.
+    pub(super) fn advice_for_jobs(&self) -> Option<&'static str> {
+        Some(match self.last_refusal.get()? {
+            PublishRefusal::NoWorker => {
+                "some anycasts found no worker, and reached nobody. start tidings sub --worker first"
+            }
+            PublishRefusal::QueueFull => {
+                "all workers were busy, so the refused jobs have not run. add workers, or wait for longer with --wait"
+            }
+            PublishRefusal::WorkerRefused => {
+                "a worker dropped some jobs, so they have not run. read that worker's notices"
+            }
+            _ => return None,
+        })
     }
 
     /// Whether the last refusal points to a wrong clock.
