@@ -18,7 +18,13 @@ static TidingsStatus print_payloads(TidingsClient *client, uint64_t subscription
 #undef main
 
 static Node program;
-static bool has_lost;
+static bool has_lost, is_worker;
+
+// The stations must learn that the program has a job before that job blocks the loop.
+static void work(void) {
+    for (int i = 0; i < MAX_STATIONS; i++) write_link(&program, &program.links[i]);
+    usleep(20000);
+}
 
 // Takes every item, so that the example's loop finds none to print.
 static TidingsStatus print_payloads(TidingsClient *client, uint64_t subscription, TidingsItem *item,
@@ -28,6 +34,7 @@ static TidingsStatus print_payloads(TidingsClient *client, uint64_t subscription
         if (item->notice[0]) {
             fprintf(stderr, "%s: %.*s\n", item->notice, len, (char *)data);
         } else if (data[0] == 0x60 + len - 1 && len <= 24) {
+            if (is_worker) work();
             printf("%.*s\n", len - 1, (char *)data + 1);
         } else {
             fail("a payload is no text of under 24 bytes");
@@ -64,6 +71,9 @@ int main(int argc, char **argv) {
     } else if (strcmp(role, "send") == 0 || strcmp(role, "submit") == 0) {
         program.topic = filter;
         filter = "demo/acme/nothing"; // The example's loop needs a subscription.
+    } else if (strcmp(role, "work") == 0) {
+        is_worker = true;
+        program.topic = "demo/acme/nothing"; // The loop of a publisher ends with its input.
     } else if (strcmp(role, "resume") == 0) {
         program.position = path;
     } else if (strcmp(role, "follow") != 0) {
@@ -78,9 +88,10 @@ int main(int argc, char **argv) {
     if (extra && program.topic) check(tidings_allow_unsealed(program.client, extra));
     len = 0;
     const char *position = program.position ? read_file(path, &len) : NULL;
-    check(tidings_read(program.client, program.now, program.realm, filter, "invited",
-                       program.topic ? TIDINGS_SINCE_NOW : TIDINGS_SINCE_START,
-                       (const uint8_t *)position, len, &program.subscription));
+    uint64_t since = program.topic ? TIDINGS_SINCE_NOW : TIDINGS_SINCE_START;
+    check((is_worker ? tidings_read_worker : tidings_read)(
+        program.client, program.now, program.realm, filter, "invited", since,
+        (const uint8_t *)position, len, &program.subscription));
     run(&program);
     check(tidings_close(program.client, program.now));
     run_actions(&program);

@@ -43,6 +43,16 @@ async function read(node, options) {
   }
 }
 
+async function work(node) {
+  const worker = await node.read(subject, { sources: "invited", worker: true });
+  const stopped = text(process.stdin).then(() => worker.close());
+  for await (const job of worker.facts()) {
+    await setTimeout(20);
+    console.log(job.payload);
+  }
+  await stopped;
+}
+
 async function view(node) {
   for await (const change of await node.latest(subject, { sources: "invited" })) {
     if (change.topic) console.log(change.topic, "is", change.fact?.payload ?? "gone");
@@ -82,6 +92,7 @@ const roles = {
   submit,
   follow: (node) => read(node, {}),
   resume: (node) => read(node, { untilNow: true, resume: `${target}.position` }),
+  work,
   view,
   serve,
   call,

@@ -53,6 +53,7 @@ fn play(role: &str, file: &str, subject: &str, extra: Option<&String>) -> Outcom
             let news = history().until_now().resume(format!("{file}.position"));
             read(news.start()?, true)?;
         }
+        ("work", _) => work(node.read(subject, Sources::Invited).worker().start()?)?,
         ("view", _) => view(&node, subject)?,
         ("serve", _) => serve(&node, subject)?,
         ("call", Some(id)) => call(&node, subject, NodeId::from_hex(id)?)?,
@@ -78,6 +79,21 @@ fn read(mut reader: Reader, commits: bool) -> Outcome {
             reader.commit()?;
         }
     }
+}
+
+fn work(mut worker: Reader) -> Outcome {
+    let stop = thread::spawn(|| read_to_string(stdin()));
+    worker.set_timeout(Duration::from_millis(100));
+    eprintln!("working");
+    while !stop.is_finished() {
+        let job = match worker.next_fact() {
+            Err(NodeError::TimedOut) => continue,
+            job => job?.ok_or("the node has closed")?,
+        };
+        thread::sleep(Duration::from_millis(20));
+        println!("{}", job.decode::<&str>()?);
+    }
+    Ok(())
 }
 
 fn view(node: &Node, filter: &str) -> Outcome {

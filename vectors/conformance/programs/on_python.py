@@ -29,6 +29,17 @@ def read(reader: tidings.Reader, commits: bool) -> None:
             code = 1
 
 
+def work(worker: tidings.Reader) -> None:
+    def stop() -> None:
+        sys.stdin.read()
+        worker.close()
+
+    threading.Thread(target=stop).start()
+    for job in worker.facts():
+        time.sleep(0.02)
+        print(job.payload, flush=True)
+
+
 def view(state: tidings.Latest) -> None:
     for change in state.changes():
         if change.fact:
@@ -88,6 +99,8 @@ with tidings.open(target, key=key, unsealed=unsealed) as node:
             file = f"{target}.position"
             news = node.read(subject, sources="invited", since="start", until_now=True, resume=file)
             read(news, commits=True)
+        case "work":
+            work(node.read(subject, sources="invited", worker=True))
         case "view":
             view(node.latest(subject, sources="invited"))
         case "serve":

@@ -53,6 +53,7 @@ async fn play(role: &str, file: &str, subject: &str, extra: Option<&String>) -> 
             let news = history().until_now().resume(format!("{file}.position"));
             read(news.await?, true).await?;
         }
+        ("work", _) => work(node.read(subject, Sources::Invited).worker().await?).await?,
         ("view", _) => view(&node, subject).await?,
         ("serve", _) => serve(&node, subject).await?,
         ("call", Some(id)) => call(&node, subject, NodeId::from_hex(id)?).await?,
@@ -77,6 +78,18 @@ async fn read(mut reader: Reader, commits: bool) -> Outcome {
         if commits {
             reader.commit()?;
         }
+    }
+}
+
+async fn work(mut worker: Reader) -> Outcome {
+    let mut stop = tokio::task::spawn_blocking(|| read_to_string(stdin()));
+    loop {
+        let job = tokio::select! {
+            _ = &mut stop => return Ok(()),
+            job = worker.next_fact() => job?.ok_or("the node has closed")?,
+        };
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        println!("{}", job.decode::<&str>()?);
     }
 }
 

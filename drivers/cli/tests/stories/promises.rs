@@ -62,6 +62,7 @@ macro_rules! table {
 }
 
 mod clients;
+mod jobs;
 mod losses;
 mod members;
 mod realm;

@@ -6,12 +6,13 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::Column;
+use super::jobs::{JOBS, done};
 use super::realm::{Cell, Realm};
 use crate::common::{TIMEOUT, numbers, wait_until};
 use crate::daily_use::site::Process;
 use crate::stories::Outcome;
 use crate::stories::layouts::Backbone;
-use crate::stories::shell::Finished;
+use crate::stories::shell::{Finished, eventually};
 
 const NEWS: &str = "demo/acme/news";
 
@@ -32,6 +33,7 @@ table! {
     a_reader_resumes_after_an_hour,
     a_restore_gives_each_reader_one_gap,
     a_pass_reads_its_filter_until_its_site_is_revoked,
+    a_stopping_worker_loses_no_job,
     a_view_follows_the_values_through_crashes except {
         c: NoMeaning("the library has no views"),
         command: NoMeaning("the command has no views"),
@@ -168,6 +170,25 @@ fn a_pass_reads_its_filter_until_its_site_is_revoked(cell: &mut Cell, client: Cl
     let reader = reader.awaits("second\n");
     realm.shell.must("tidings invite team --revoke site")?;
     assert_eq!(reader.awaits("not_allowed").out(), "first\nsecond\n");
+    Ok(())
+}
+
+/// `mesh.md`, "Anycast". The jobs come faster than all programs but the command finish them.
+fn a_stopping_worker_loses_no_job(cell: &mut Cell, client: Client) -> Outcome {
+    let realm = open(cell, "")?;
+    let work = || client.start(&realm, &format!("work user.json {JOBS}"));
+    let old = work();
+    eventually(|| realm.publish("writer", 0, &format!("{JOBS} --one"), "0"))?;
+    (realm.shell.site).write("jobs", numbers(1, 100));
+    let writer = realm.as_member("writer", 0);
+    let line = format!("tidings pub {JOBS} jobs --one --rate 200 {writer}");
+    let sender = realm.shell.spawn("sender", &line);
+    wait_until(|| old.out().lines().count() > 5);
+    let (old, new) = (old.exits(0), work());
+    sender.exits(0);
+    // The sender may have needed no second worker, which then may not have started yet.
+    eventually(|| realm.publish("writer", 0, &format!("{JOBS} --one"), "100"))?;
+    assert_eq!(done([old, new.exits(0)]), numbers(0, 101));
     Ok(())
 }
 
