@@ -1,5 +1,6 @@
 """Sends anycasts between versions."""
 
+import itertools
 import signal
 from collections.abc import Iterator
 from functools import partial
@@ -18,6 +19,47 @@ def checks() -> Iterator[Check]:
         yield f"anycasts in a mesh that a {name} station joins", partial(check_mesh, other, one)
     yield "anycasts on a backbone with both versions", check_backbone
     yield "`sub --worker` counts the jobs of a released sender that it discards", check_discarded
+    names = {RELEASED: "released", CURRENT: "current"}
+    for mix in itertools.product(names, repeat=3):
+        if len(set(mix)) > 1:
+            roles = "{} sender, {} station, {} worker".format(*map(names.get, mix))
+            yield f"a burst of jobs with a {roles}", partial(check_burst, *mix)
+    for name, one, other in DIRECTIONS:
+        yield f"jobs while a {name} station replaces the other", partial(check_upgrade, other, one)
+
+
+def check_burst(sender: Path, server: Path, worker: Path) -> None:
+    """A burst exceeds the window of a current sender, and each job runs once."""
+    with Scene() as scene:
+        station = scene.station(server)
+        process = start_worker(scene, worker, station)
+        scene.run(sender, f"pub demo/jobs input --one {station.flag}")
+        expect_shared([process], LINES)
+        process.stop()
+
+
+def check_upgrade(before: Path, after: Path) -> None:
+    """Running senders and workers of both versions follow their station to the other version."""
+    with Scene() as scene:
+        flag = "--station tcp://127.0.0.1:PORT"
+        start = "station --listen tcp://127.0.0.1:PORT"
+        scene.keygen(RELEASED, "station.key")
+        station = scene.start(before, f"{start} --key station.key")
+        station.wait_for("listening on")
+        versions = (RELEASED, CURRENT)
+        workers = [scene.subscribe(it, f"demo/jobs --from open --worker {flag}") for it in versions]
+        senders = [scene.start(it, f"pub demo/jobs --one {flag}") for it in versions]
+        for index, sender in enumerate(senders):
+            sender.send("".join(LINES[index:100:2]))
+        expect_shared(workers, LINES[:100])
+        station.stop()
+        scene.start(after, f"{start} --key station.key")
+        for worker in workers:
+            worker.wait_for("resumed")
+        for index, sender in enumerate(senders):
+            sender.send("".join(LINES[100 + index :: 2]))
+            sender.end_input()
+        expect_shared(workers, LINES)
 
 
 def check_watcher(server: Path, node: Path) -> None:
@@ -63,7 +105,7 @@ def share_jobs(scene: Scene, old: Station, new: Station) -> None:
     """Jobs cross to the only worker, which is at each station in turn, past the watchers."""
     watchers = [start_reader(scene, CURRENT, SUB, old), start_reader(scene, RELEASED, SUB, new)]
     for source, sink in [(new, old), (old, new)]:
-        for worker, publisher in [(RELEASED, CURRENT), (CURRENT, RELEASED)]:
+        for worker, publisher in itertools.product((RELEASED, CURRENT), repeat=2):
             process = start_worker(scene, worker, sink)
             send_jobs(scene, publisher, source)
             expect_shared([process], LINES)
