@@ -13,8 +13,9 @@ use std::time::Duration;
 use tidings::code::PublishRefusal;
 use tidings::outbox::Cause;
 use tidings::{Outcome, Publish, Refusal, Refused};
-use tidings_common::node::line::{LineHost, LineState, Mode, Place};
+use tidings_common::node::line::{Mode, Place};
 use tidings_common::node::{line_error, line_up};
+use tidings_common::requests::NodeHandle;
 use tidings_tokio::{Node, NodeError, Pending};
 use tokio::time::{Instant, sleep};
 
@@ -214,9 +215,7 @@ impl<'a> InFlight<'a> {
 
     /// Lets the node settle each job with its last answer. Cancelling would make that unknown.
     fn stop_resending_jobs(&self) {
-        self.node.with_line(|state, now| {
-            state.with_client(|client| client.finish(now, Some(LAST_JOB_ANSWERS), false))
-        });
+        (self.node).with_client(|client, now| client.finish(now, Some(LAST_JOB_ANSWERS), false));
     }
 
     /// Waits for all outcomes, and names the lines that have none. A signal shortens the wait.
