@@ -33,7 +33,7 @@ impl Publisher {
     fn connect_holding(&mut self, station: usize) {
         let (key, station_ref) = (signer(100 + station as u64), StationRef(station as u16));
         let far = Far::answer_as(&mut self.client, at(self.ms), key, station_ref, |link| {
-            link.capabilities |= capability::JOBS
+            link.capabilities |= capability::BATCH | capability::JOBS
         });
         self.links[station] = Some(far);
     }
@@ -366,7 +366,8 @@ fn a_station_that_is_silent_about_a_job_causes_the_usual_warning() {
 
 #[test]
 fn a_job_that_needs_a_single_signature_takes_no_held_one_along() {
-    let mut sender = holding();
+    let mut sender = Publisher::new(|config| config.batches(Batches::Accept));
+    sender.connect_holding(0);
     sender.submit(2);
     assert_eq!(sender.sent(0), [1, 2]);
     let (id, ..) = sender.requests[0].remove(0);

@@ -144,7 +144,7 @@ fn sub(realm: &Realm<'_>, host: usize, flags: &str) -> Outcome<Process> {
     realm.shell.start("reader", &line, "carried by")
 }
 
-/// Starts a worker that uses all stations, needs 20 ms for a job, and stops at the end of its input.
+/// Starts a worker that uses all stations, needs 20 ms for a job, and ends with its input.
 fn start_slow(realm: &Realm<'_>) -> Outcome<Process> {
     let program = example("on_mio");
     let line = format!("'{}' work hand/node.toml {JOBS}", program.display());
