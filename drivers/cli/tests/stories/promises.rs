@@ -68,6 +68,7 @@ mod members;
 mod realm;
 mod restores;
 mod room;
+mod services;
 mod stores;
 mod values;
 mod witness;
