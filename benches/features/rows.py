@@ -74,6 +74,7 @@ TARGETS = [
     ("Rust: jobs", "all", 2),
     ("Python: jobs", "all", 2),
     ("JavaScript: jobs", "all", 2),
+    ("Rust: calls, 50 at once", "all", 4),
     ("Python: calls, 50 at once", "all", 3),
     ("JavaScript: calls, 50 at once", "all", 7),
     ("JavaScript: submit, 64 KiB", "all", 5),

@@ -71,7 +71,7 @@ async fn orderly_restarts_of_the_workers_stations_lose_no_job_and_repeat_none() 
     let (taken, mut jobs) = unbounded_channel();
     let start_worker = async |station: &Station| {
         let worker = subscribe(station, request("demo/a").worker()).await;
-        tokio::spawn(work(worker, 0, taken.clone()))
+        tokio::spawn(work(worker, 0, taken.clone())).abort_handle()
     };
     let mut workers = [
         start_worker(&stations[0]).await,

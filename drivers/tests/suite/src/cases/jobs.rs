@@ -94,7 +94,8 @@ fn run_worker(address: Address, at: SocketAddr, mut handle: impl FnMut(Item) -> 
                 }
             }
             Step::Item(_, item) => {
-                if !handle(item) {
+                let goes_on = handle(item);
+                if !goes_on {
                     return;
                 }
             }
