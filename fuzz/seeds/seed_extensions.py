@@ -90,6 +90,7 @@ def call() -> Iterator[bytes]:
 def frames(*starts: bytes, capabilities: int = 63) -> Iterator[bytes]:
     """Sends each frame that needs a capability to a client or station that has negotiated it."""
     for entry in entries("frames"):
-        if entry.get("capabilities") == capabilities:
-            body = bytes.fromhex(entry["hex"])
+        body = bytes.fromhex(entry["hex"]) if entry.get("capabilities") == capabilities else None
+        # A step carries at most 255 bytes. The scripts for jobs make their own offers.
+        if body is not None and len(body) <= 255:
             yield from (start + bytes([0, len(body), 0, 0]) + body for start in starts)
