@@ -45,6 +45,16 @@ fn random_runs_of_jobs_keep_the_promise() {
 }
 
 #[test]
+fn a_worker_confirms_its_own_jobs_although_they_would_fill_its_publish_window() {
+    all_pass(jobs::draw, [379]);
+}
+
+#[test]
+fn a_full_table_of_copies_at_a_peer_explains_the_refusal_of_a_job() {
+    all_pass(jobs::draw, [420]);
+}
+
+#[test]
 fn views_outlast_a_clock_that_is_behind_and_its_correction() {
     all_pass(basic::draw, [24, 157]);
 }

@@ -56,6 +56,8 @@ pub struct StationLimits {
     pub dedup_entries: usize,
     /// Unanswered publications per link. Default 1024. A further one is refused with `window_full`.
     /// On a link with batch signatures, or from a node that resends, it waits instead.
+    ///
+    /// A link may also have this many jobs that wait for a worker. Further ones get `queue_full`.
     pub publish_window: usize,
     /// Cached decoded public keys. Default 65,536, at most 400 bytes each. An evicted key is
     /// decoded again when needed.

@@ -43,6 +43,20 @@ fn a_request_allows_one_offer_and_a_return_withdraws_it() {
 }
 
 #[test]
+fn held_jobs_leave_the_publish_window_open_and_have_a_limit_of_that_size() {
+    let mut limits = StationLimits::default();
+    limits.publish_window = 2;
+    let mut site = Site::with(StationConfig::new(signer(100)).limits(limits));
+    site.worker(1, NEW);
+    (1..=3).for_each(|seq| site.submit(seq));
+    assert_eq!(site.answers(), ["published 3 queue_full"]);
+    site.step(1, Wanted);
+    site.step(1, Taken);
+    site.submit(3);
+    assert_eq!(site.answers(), ["published 1 routed"]);
+}
+
+#[test]
 fn the_workers_that_ask_take_turns() {
     let mut site = Site::new();
     for worker in 1..=3 {
