@@ -85,7 +85,7 @@ async fn orderly_restarts_of_the_workers_stations_lose_no_job_and_repeat_none() 
         while seen.len() as u64 <= sent - 30 {
             seen.push(timeout(TIMEOUT, jobs.recv()).await.unwrap().unwrap().1);
         }
-        stations[index].process.signal("TERM");
+        stations[index].process.signal("-TERM");
         assert_eq!(block_in_place(|| stations[index].process.wait(TIMEOUT)), 0);
         for outcome in outcomes {
             assert_eq!(outcome.await, Outcome::Routed { subscribers: 1 });
