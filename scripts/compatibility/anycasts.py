@@ -54,8 +54,9 @@ def check_upgrade(before: Path, after: Path) -> None:
         expect_shared(workers, LINES[:100])
         station.stop()
         scene.start(after, f"{start} --key station.key")
+        # The new station has nothing to replay, so its acceptance shows as a gap.
         for worker in workers:
-            worker.wait_for("resumed")
+            worker.wait_for("no longer retains")
         for index, sender in enumerate(senders):
             sender.send("".join(LINES[100 + index :: 2]))
             sender.end_input()
