@@ -72,9 +72,12 @@ it("the calls of one task leave together, so that they can share a signature", a
   await call();
 
   const send = t.mock.method(WebSocket.prototype, "send");
-  // A turn that has been due for long would split the calls, so it comes first.
-  await new Promise((resolve) => setTimeout(resolve, 10));
-  await Promise.all(range(3).map(call));
+  // A task that runs for long must yield, so the clock stands still in this one.
+  const now = performance.now();
+  const clock = t.mock.method(performance, "now", () => now);
+  const calls = range(3).map(call);
+  clock.mock.restore();
+  await Promise.all(calls);
   // TLS hides the frames, but only a request makes a write this long.
   const requests = send.mock.calls.filter((it) => it.arguments[0].length > body.length);
   assert.equal(requests.length, 1);
