@@ -2,10 +2,11 @@
 //! frames share these functions.
 
 use super::batch::is_batch_size;
-use super::cbor::Value;
+use super::cbor::{Entries, Value};
 use super::frames::{History, Pace, Position, ResumeOutcome, Role, Route, Via};
 use super::framing::{MAX_MAX_FRAME, MIN_MAX_FRAME};
 use super::publication::NUMBER_LIMIT;
+use crate::api::error::LinkError;
 use crate::code::{
     CloseReason, HandshakeRefusal, OutcomeCode, PublishRefusal, RecordRefusal, ResumeCode,
     SkipReason, SubscribeRefusal,
@@ -22,26 +23,38 @@ pub(crate) const MAX_UNREPORTED: usize = 16;
 macro_rules! fields {
     ($entries:expr; $($name:ident: $key:literal => $read:expr),* $(,)?) => {
         $(let mut $name = None;)*
-        let mut entries = $entries;
-        while let Some(entry) = entries.next_entry() {
-            let Some((key, value)) = entry else {
-                return Err(LinkError::BadField);
-            };
-            // As a pattern, a key would compile to a branch for each of its bytes.
-            match key {
-                _ if key == b"version" || key == b"frame_type" => {
-                    let _: Value<'_> = value;
-                }
-                $(_ if key == $key => match $read(value) {
-                    Some(read) => $name = Some(read),
-                    None => return Err(LinkError::BadField),
-                },)*
-                _ => return Err(LinkError::UnknownField),
+        $crate::wire::fields::each_field($entries, &[$($key,)*], &mut |mut _index, _value| {
+            $(if _index == 0 {
+                $name = $read(_value);
+                return $name.is_some();
             }
-        }
+            _index -= 1;)*
+            false
+        })?;
     };
 }
 pub(super) use fields;
+
+/// Gives each field's index in `keys` and its value to `read`, which says whether that is valid.
+///
+/// All frames share this loop, because a copy for each would cost firmware some kilobytes.
+pub(super) fn each_field<'a>(
+    mut entries: Entries<'a>,
+    keys: &[&[u8]],
+    read: &mut dyn FnMut(usize, Value<'a>) -> bool,
+) -> Result<(), LinkError> {
+    while let Some(entry) = entries.next_entry() {
+        let (key, value) = entry.ok_or(LinkError::BadField)?;
+        if key == b"version" || key == b"frame_type" {
+            continue;
+        }
+        let index = keys.iter().position(|listed| *listed == key);
+        if !read(index.ok_or(LinkError::UnknownField)?, value) {
+            return Err(LinkError::BadField);
+        }
+    }
+    Ok(())
+}
 
 /// A number below 2^53.
 pub(super) fn uint(value: Value<'_>) -> Option<u64> {
