@@ -8,7 +8,7 @@ use tidings::record::{Query, RecordDraft, Statement, Subject};
 use tidings::{Item, Outcome, WallMs};
 use tidings_tokio::{Node, Subscription, generate_key};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
-use tokio::task::block_in_place;
+use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{sleep, timeout};
 
 use crate::backbone::nats::Nats;
@@ -100,6 +100,40 @@ async fn orderly_restarts_of_the_workers_stations_lose_no_job_and_repeat_none() 
     seen.extend(std::iter::from_fn(|| jobs.try_recv().ok()).map(|(_, job)| job));
     seen.sort_unstable();
     assert_eq!(seen, Vec::from_iter(0..sent));
+}
+
+/// The station forwards no request until the service has left, and then to its own subscription.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_call_times_out_when_a_service_at_its_callers_station_stops() {
+    let Some(nats) = Nats::start("") else { return };
+    let station = nats.station(&[]);
+    let caller = connect(&station).await;
+    for _ in 0..10 {
+        let target = connect(&station).await;
+        let service = target.serve(realm(), "echo", TIMEOUT).await.unwrap();
+        let call = Call::new(realm(), target.id(), "echo", "");
+        let mut calls = JoinSet::new();
+        let stop = async {
+            service.next().await.unwrap().reply("").unwrap();
+            drop(service);
+            target.finish().await.unwrap();
+        };
+        let keep_calling = async {
+            while calls.len() < 500 {
+                let (caller, call) = (caller.clone(), call.clone());
+                calls.spawn(async move { caller.call(&call).await });
+                sleep(Duration::from_millis(1)).await;
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            () = stop => {}
+            () = keep_calling => {}
+        }
+        for result in calls.join_all().await {
+            assert_ne!(result, Err(CallError::TimedOut));
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
