@@ -144,10 +144,11 @@ impl Lanes {
         if let Some(id) = id.or_else(|| self.insert(shared, key))
             && let Some((_, state)) = self.table.get_mut(id)
         {
-            let (records, is_latest) =
-                (state.records_mut(), self.settings.mode == Mode::LatestOnly);
-            let open = if is_latest { &[][..] } else { &saved.untold };
-            records.resume(saved.epoch, saved.seq, open, until);
+            let records = state.records_mut();
+            match self.settings.mode {
+                Mode::LatestOnly => records.resume_latest(saved.epoch, saved.seq, until),
+                _ => records.resume(saved.epoch, saved.seq, &saved.untold, until),
+            }
             shared.ranges += records.get(saved.epoch).map_or(0, Record::extra_ranges);
         }
     }
@@ -243,7 +244,7 @@ impl Lanes {
     /// For a subscription to history, the skipped numbers stay open, because another station's
     /// backlog can still bring them after a restart.
     pub(super) fn snapshot(&self, shared: &Shared) -> Marks {
-        let mut marks = Marks::snapshot(self.evicted);
+        let mut marks = Marks::snapshot(self.evicted, self.settings.mode);
         for (_, key, state) in self.table.iter() {
             let topic = shared.topics.name(key.topic).as_bytes();
             for (record, edge) in state.all_records().filter_map(|it| Some((it, it.edge()?))) {
@@ -251,7 +252,11 @@ impl Lanes {
                     (key.publisher, topic, record.epoch),
                     record.open(self.reads_history()),
                 );
-                marks.restore(key, record.until, edge, &mut open);
+                let until = match self.is_latest_only() {
+                    true => state.records().until_to_save(record),
+                    false => record.until,
+                };
+                marks.restore(key, until, edge, &mut open);
             }
         }
         marks

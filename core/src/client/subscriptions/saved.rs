@@ -9,26 +9,30 @@ use alloc::vec::Vec;
 use super::eviction::Evicted;
 use crate::base::time::WallMs;
 use crate::inbound::epoch_guess::EpochGuess;
+use crate::inbound::lane::Mode;
 use crate::wire::{
     LIFETIME_MS, LanePosition, LaneView, Positions, PositionsLayout, StationPosition,
     encode_positions,
 };
 
 /// A position with more sequences than this also says when each was last seen, so that the
-/// restarted program evicts the right ones. Smaller ones omit that.
+/// restarted program evicts the right ones. A smaller one needs that only in `latest_only`.
 const MAX_UNDATED: usize = 4096;
 
 /// The sequences of a saved position, each with the time at which its last publication expires.
 ///
-/// Without that time, a sequence counts as seen just now, unless it has had only its first fact.
+/// Without that time, a sequence counts as seen just now, or at its start if it has had only its
+/// first fact. In `latest_only` it is always the start, because a guess that is too late would hide
+/// the newer facts of a lower epoch.
 pub(super) fn saved_sequences(
     now: WallMs,
     saved: &Positions,
+    mode: Mode,
 ) -> impl Iterator<Item = (&LanePosition, WallMs)> {
     saved.lanes().iter().enumerate().map(move |(at, lane)| {
-        let seen = match lane.seq {
-            ..=1 => now.min(WallMs::new(lane.epoch / 1000)),
-            _ => now,
+        let seen = match lane.seq <= 1 || mode == Mode::LatestOnly {
+            true => now.min(WallMs::new(lane.epoch / 1000)),
+            false => now,
         };
         let known = saved.expiries().and_then(|all| all.get(at).copied());
         (
@@ -47,11 +51,12 @@ pub(super) fn is_stated(epoch: u64) -> bool {
 /// Encodes sorted sequences, each with the time at which its last publication expires.
 pub(super) fn encode<'a>(
     sequences: impl Iterator<Item = (LaneView<'a>, WallMs)> + Clone,
-    evicted: Evicted,
+    (evicted, mode): (Evicted, Mode),
     stations: Vec<StationPosition>,
     proofs: &[u8],
 ) -> Vec<u8> {
     let expiries = Vec::from_iter(sequences.clone().map(|(_, until)| until));
+    let is_dated = mode == Mode::LatestOnly || expiries.len() > MAX_UNDATED;
     let lanes = sequences.map(|(lane, _)| lane);
     let stations = Positions::new(Vec::new(), stations);
     encode_positions(
@@ -59,7 +64,7 @@ pub(super) fn encode<'a>(
         lanes,
         stations.stations(),
         evicted.0,
-        (expiries.len() > MAX_UNDATED).then_some(&expiries),
+        is_dated.then_some(&expiries),
         proofs,
     )
 }

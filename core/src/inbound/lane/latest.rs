@@ -6,7 +6,8 @@
 //!
 //! Two runs of one key can overlap, as when somebody publishes by hand with a service's key. A
 //! lower epoch therefore *takes over* with a fact that is dated after the leader's, as it does at a
-//! station (WIRE.md section 9.11). In this mode, a record's `until` stands for that date.
+//! station (WIRE.md section 9.11). In this mode, a record's `until` stands for that date. A saved
+//! position has these dates, and the record with the latest one leads in the next run.
 //!
 //! Facts without a date or an epoch cannot be compared in that way, and a publisher that restarts
 //! with its clock set back would be ignored. For them, a lower epoch takes over once it has sent
@@ -15,6 +16,11 @@
 use super::{Lane, NOTICES_PER_CALL, Offer, OfferResult, Slots};
 use crate::base::time::{Duration, Instant, WallMs};
 use crate::wire::LIFETIME_MS;
+#[cfg(feature = "alloc")]
+use crate::{
+    collections::list::List,
+    inbound::record::{Record, Span},
+};
 
 const TAKEOVER_FACTS: u8 = 3;
 const TAKEOVER_SILENCE: Duration = Duration::from_secs(10);
@@ -55,6 +61,31 @@ impl Takeover {
             last_seen: now,
         });
         facts >= TAKEOVER_FACTS && is_silent(self.leader_seen)
+    }
+}
+
+#[cfg(feature = "alloc")]
+impl<R> super::Records<R> {
+    /// The `until` with which a position saves a record. A greater epoch leads even with an earlier
+    /// date, so the others are set back until the dates name the leader. Only its date is compared.
+    pub(crate) fn until_to_save<L: List<Span>>(&self, record: &Record<L>) -> WallMs
+    where
+        R: List<Record<L>>,
+    {
+        let leader = self.get(self.leader).unwrap_or(record);
+        let wins_a_tie = record.epoch > leader.epoch;
+        (record.until).min(leader.until.saturating_sub(wins_a_tie.into()))
+    }
+
+    /// Adds the record of an earlier run. The latest date leads, and then the greatest epoch.
+    pub(crate) fn resume_latest<L: List<Span>>(&mut self, epoch: u64, edge: u64, until: WallMs)
+    where
+        R: List<Record<L>>,
+    {
+        if Some((until, epoch)) > self.get(self.leader).map(|it| (it.until, it.epoch)) {
+            self.leader = epoch;
+        }
+        self.list.add(Record::resumed(epoch, edge, &[], until));
     }
 }
 

@@ -162,16 +162,11 @@ impl<'a> Account<'a> {
 
     /// Whether a newer fact may replace this one in the mode `latest_only`.
     ///
-    /// A fact of a greater epoch does not if it is dated earlier, unless the reader's position
-    /// covers it. A position has no dates.
+    /// A fact of a greater epoch does not if it is dated earlier.
     fn is_replaced(&self, known: &Known) -> bool {
         let (old, checker) = (&known.fact, self.checker);
-        let is_undated = |id| checker.readers.covered_facts(self.reader).contains(id);
         checker.facts.onwards(old).iter().any(|new| {
-            new.id != known.id
-                && (new.fact.of.epoch == old.of.epoch
-                    || old.date <= new.fact.date
-                    || is_undated(&new.id))
+            new.id != known.id && (new.fact.of.epoch == old.of.epoch || old.date <= new.fact.date)
         })
     }
 

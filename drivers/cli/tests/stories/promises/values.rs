@@ -5,6 +5,7 @@ use tidings_faults::relay::{Frozen, Relay};
 use super::realm::{Cell, Realm};
 use crate::common::{TIMEOUT, numbers, wait_until};
 use crate::stories::Outcome;
+use crate::stories::shell::eventually;
 
 promises! {
     a_cleared_value_is_null_for_an_hour_unless_an_outbox_has_cleared_it,
@@ -18,6 +19,7 @@ promises! {
         ),
     },
     a_late_copy_does_not_replace_the_last_value,
+    a_resumed_reader_of_the_latest_follows_a_service_after_values_by_hand,
     readers_get_each_fact_once_although_an_outbox_sends_it_again,
 }
 
@@ -69,6 +71,37 @@ fn only_a_chosen_time_to_live_ends_a_stored_fact(cell: &mut Cell) -> Outcome {
     realm.shell.shift("+7d");
     realm.await_service()?;
     realm.script("$ tidings invite team new\nnew$ read 'demo/acme/*' --last ~> desk:lasting")
+}
+
+/// `concepts.md`, "Subscribing"
+fn a_resumed_reader_of_the_latest_follows_a_service_after_values_by_hand(
+    cell: &mut Cell,
+) -> Outcome {
+    let realm = cell.open("", &["desk", "pump"])?;
+    let (topic, front, far) = ("demo/acme/level", realm.front(), realm.far());
+    let read_after = |value: &str| {
+        eventually(|| {
+            let last = realm.read("desk", far, &format!("{topic} --last"))?;
+            (last.payloads() == [value])
+                .then_some(())
+                .ok_or(format!("{last:?}"))
+        })?;
+        let what = format!("{topic} --since start --mode latest_only --resume position");
+        let items = realm.read("desk", far, &what)?;
+        assert_eq!(items.payloads().last(), Some(&value));
+        Outcome::Ok(items.notices("restarted").len())
+    };
+    let mut service = realm
+        .launch("pump", front, &format!("pub {topic}"))
+        .feed("a\n");
+    read_after("a")?;
+    realm.publish("pump", front, topic, "x y")?;
+    read_after("y")?;
+    for (value, restarts) in [("b", 1), ("c", 0), ("d", 0)] {
+        service = service.feed(format!("{value}\n"));
+        assert_eq!(read_after(value)?, restarts);
+    }
+    Ok(())
 }
 
 /// `clients.md`, "Current values"
