@@ -162,6 +162,7 @@ impl Outbox {
                 .to_vec()
                 .into(),
             signatures: self.signatures.get(&index).cloned().unwrap_or_default(),
+            queue_signed_at: WallMs::new(0),
         }
     }
 }

@@ -135,7 +135,13 @@ impl OutboxDisk {
         let queue = &self.current.queues[&load.queue];
         let indices = load.rows.clone().take(most);
         let rows = indices.map(|index| &queue.rows[(index - queue.first) as usize]);
-        rows.cloned().map(Some).collect()
+        let last = queue.rows.iter().rev().find_map(|it| it.signatures.last());
+        let queue_signed_at = last.map_or(WallMs::new(0), |it| it.published_at);
+        let dated = |row: &Row| Row {
+            queue_signed_at,
+            ..row.clone()
+        };
+        rows.map(dated).map(Some).collect()
     }
 
     pub(super) fn unsynced(&self) -> usize {
@@ -236,6 +242,7 @@ fn tally(state: &mut State, request: &Tallying) {
             group_len: 0,
             payload: payload.into(),
             signatures: Vec::new(),
+            queue_signed_at: WallMs::new(0),
         });
         next.1 += 1;
         state.next_tally = next;

@@ -178,6 +178,7 @@ impl World<'_> {
             group_len: 0,
             payload: Bytes::from(payload_of(number as u32, 8)),
             signatures: Vec::new(),
+            queue_signed_at: WallMs::new(0),
         };
         // No action reports the outcome of a stored fact, so its ticket is never looked up.
         let mut made = Publication::new(at, node, topic, number, placeholder_ticket());

@@ -15,8 +15,8 @@ use crate::{Client, Outcome, Refusal};
 pub enum Cause {
     /// The link was lost or fell silent while the oldest row, which is long, was in transit.
     Cut,
-    /// A row's signature is too young to be replaced, but cannot be sent. The clock has gone back,
-    /// or the store has kept only its dates.
+    /// A row's signature is too young to be replaced, but cannot be sent. A later row was signed
+    /// less than ten minutes ago, the clock has gone back, or the store has kept only the dates.
     Expiring,
     /// The node has not got its first keys yet.
     KeysPending,

@@ -43,6 +43,9 @@ pub struct Row {
     pub payload: Bytes,
     /// Each form in which a station may have got it.
     pub signatures: Vec<Signature>,
+    /// The date of the newest signature of the last row in its queue that has one. The sender needs
+    /// it only for a row with `signatures`.
+    pub queue_signed_at: WallMs,
 }
 
 #[derive(Debug)]

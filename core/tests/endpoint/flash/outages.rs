@@ -1,7 +1,7 @@
 //! Stored facts arrive once and in order after each kind of outage.
 
-use tidings::Refusal;
 use tidings::endpoint::Error;
+use tidings::{ClientLimits, Endpoint, Refusal, Sources};
 
 use super::site::{HOUR, MINUTE, SECOND, Site, TOPIC};
 
@@ -136,6 +136,33 @@ fn readings_flow_within_30_seconds_after_a_power_cut_of_the_realms_host() {
         site.assert_all_arrive();
         assert_eq!(site.arrivals(), Vec::from_iter(1..=15));
     }
+}
+
+#[test]
+fn readings_without_answers_cause_no_conflict_at_a_reader_without_their_digests() {
+    let mut site = Site::new();
+    site.bed.restart_with(site.desk, |settings| {
+        let mut limits = ClientLimits::default();
+        limits.recent_facts = 1;
+        settings.configure(|config| config.limits(limits))
+    });
+    let read = |node: &mut Endpoint, now| node.read(now, "demo/**", Sources::Invited);
+    site.bed.with(site.desk, read).unwrap();
+    site.produce(1);
+    // The station stores three readings within 4 s, and the power fails before its first answer.
+    site.bed.delay(site.device, 9 * SECOND / 2);
+    for pause in [2 * SECOND, 2 * SECOND, 19 * SECOND / 4] {
+        site.submit(TOPIC, None).unwrap();
+        site.run_for(pause);
+    }
+    assert_eq!(site.arrivals(), [1, 2, 3, 4]);
+    assert_eq!(site.flash.content.records.len(), 3);
+    site.cut_power(SECOND);
+    site.bed.restore(site.device);
+    site.bed.run_for(10 * MINUTE - 9 * SECOND);
+    site.submit(TOPIC, None).unwrap();
+    assert!(site.run_until(MINUTE, |site| site.arrivals().len() == 5));
+    site.assert_all_arrive();
 }
 
 #[test]

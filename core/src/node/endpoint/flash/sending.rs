@@ -16,7 +16,7 @@ use super::slots::Slots;
 use super::why::Reason;
 use super::window::{Readable, Window};
 use crate::outbox::{Answer, Cause, Commit, Load, Queue, QueueId, Request, Row, Sender, Signature};
-use crate::{Client, Duration, Instant, Now};
+use crate::{Client, Duration, Instant, Now, WallMs};
 
 /// The pause after each refusal of a new signature, in seconds. The last one repeats. The first
 /// attempts keep the sender's own pace, so that they come before a reader gives up a missing
@@ -175,10 +175,16 @@ fn find(window: &Window, now: Now, from: QueueId) -> Option<Queue> {
 fn load_one(window: &Window, load: &Load) -> Answer {
     let mut records = window.sendable(load.queue);
     let found = records.find(|(index, _)| *index == load.rows.start);
-    Answer::Loaded(Vec::from_iter(found.map(|(_, it)| Some(to_row(it)))))
+    // Each start of a device begins an epoch, and a reader judges each epoch by itself.
+    let row = found.map(|(_, first)| {
+        let later = records.filter(|(_, it)| it.record.epoch == first.record.epoch);
+        let last = later.filter_map(|(_, it)| it.signatures.last()).last();
+        to_row(first, last.map_or(WallMs::new(0), |it| it.published_at))
+    });
+    Answer::Loaded(Vec::from_iter(row.map(Some)))
 }
 
-fn to_row(readable: &Readable) -> Row {
+fn to_row(readable: &Readable, queue_signed_at: WallMs) -> Row {
     let record = &readable.record;
     Row {
         epoch: record.epoch,
@@ -188,5 +194,6 @@ fn to_row(readable: &Readable) -> Row {
         group_len: record.group_len,
         payload: record.payload.clone(),
         signatures: readable.signatures.clone(),
+        queue_signed_at,
     }
 }

@@ -235,6 +235,7 @@ pub(super) fn decode_fact(mut body: &[u8]) -> Option<Row> {
         group_len: body.try_get_u16().ok()?,
         payload: Bytes::copy_from_slice(body),
         signatures: Vec::new(),
+        queue_signed_at: WallMs::new(0),
     })
 }
 

@@ -9,7 +9,7 @@
 use std::ops::ControlFlow;
 
 use tidings::outbox::{Commit, Load, Queue, QueueId, Row};
-use tidings::tally;
+use tidings::{WallMs, tally};
 
 use super::header::{self, Busy, Changes};
 use super::layout::{ASIDE, FACTS, SIGNED, aside_row, decode_fact, decode_signatures};
@@ -47,6 +47,14 @@ impl OutboxStore {
                 }
                 ControlFlow::Continue(())
             })?;
+            let mut signed = loaded
+                .iter_mut()
+                .flatten()
+                .filter(|it| !it.signatures.is_empty());
+            if let Some(row) = signed.next() {
+                let date = last_signed_at(rows, load)?;
+                signed.chain([row]).for_each(|it| it.queue_signed_at = date);
+            }
             Ok(loaded)
         })
     }
@@ -119,6 +127,21 @@ fn load_facts(rows: &Rows, load: &Load) -> Result<Vec<Option<Row>>, Cause> {
         }
     }
     Ok(loaded)
+}
+
+/// The date of the newest signature of the queue's last signed row. At most a window is signed.
+fn last_signed_at(rows: &Rows, load: &Load) -> Result<WallMs, Cause> {
+    let (mut date, end) = (WallMs::new(0), key(load.queue + 1, 0));
+    rows.scan(SIGNED, key(load.queue, load.rows.start), |key, body| {
+        if key >= end {
+            return ControlFlow::Break(());
+        }
+        date = decode_signatures(body)
+            .last()
+            .map_or(date, |it| it.published_at);
+        ControlFlow::Continue(())
+    })?;
+    Ok(date)
 }
 
 /// Creates an empty table. SQLite cannot drop the damaged one, so it stays under another name.

@@ -201,6 +201,32 @@ fn signatures_return_with_their_rows_until_they_are_replaced() {
 }
 
 #[test]
+fn a_row_has_the_date_of_the_last_signed_row_of_its_queue() {
+    let folder = folder();
+    let store = &mut open(folder.path()).unwrap().store;
+    for topic in ["a", "a", "a", "b"] {
+        append(store, topic, b"payload", 1);
+    }
+    let mut commit = Commit::default();
+    for (place, time) in [((1, 0), 10), ((1, 1), 20), ((2, 0), 30)] {
+        let signature = Signature {
+            object: Bytes::new(),
+            published_at: WallMs::new(time),
+            expires_at: WallMs::new(time + 1),
+        };
+        commit.signatures.insert(place, vec![signature]);
+    }
+    store.commit(&commit).unwrap();
+    let load = Load {
+        queue: 1,
+        rows: 0..1,
+        bytes: 100,
+    };
+    let row = store.load(&load).unwrap().remove(0).unwrap();
+    assert_eq!(row.queue_signed_at, WallMs::new(20));
+}
+
+#[test]
 fn a_new_topic_takes_an_empty_queue_once_all_ids_are_used() {
     let folder = folder();
     let store = &mut open(folder.path()).unwrap().store;
