@@ -1,7 +1,7 @@
 //! A number is delivered once, however many holes and runs its lane has had.
 
-use tidings::wire::{Frame, capability};
-use tidings::{ClientLimits, Intake, Mode, Start, StationRef};
+use tidings::wire::{Frame, Positions, capability};
+use tidings::{ClientLimits, Intake, Mode, OnFull, Start, StationRef, Subscribe};
 
 use crate::common::{EPOCH, Fact, Far, Node, at, base_config, client, open, signer};
 
@@ -30,6 +30,10 @@ fn latest_only_ignores_the_backlog_of_an_earlier_run() {
 
 /// A reader of history, which has yet to be accepted by its two stations.
 fn reader_of_history() -> Node {
+    history_of(open())
+}
+
+fn history_of(request: Subscribe) -> Node {
     let mut client = client(base_config(signer(1)).station(None).station(None));
     let links = [0, 1].map(|n| {
         let (key, station) = (signer(100 + u64::from(n)), StationRef(n));
@@ -38,7 +42,7 @@ fn reader_of_history() -> Node {
         })
     });
     let mut node = Node::new(0, open());
-    node.stream = (client.subscribe(at(0), open().history(Start::Oldest))).unwrap();
+    node.stream = (client.subscribe(at(0), request.history(Start::Oldest))).unwrap();
     (node.client, node.links) = (client, links.into());
     node
 }
@@ -93,6 +97,75 @@ fn a_second_replay_repeats_nothing_after_many_expired_facts() {
     let kept = (1..=6020).filter(|seq| !has_ttl(*seq));
     assert_eq!(facts.len(), 6000);
     assert_eq!(facts, Vec::from_iter(kept.map(|seq| seq.to_string())));
+}
+
+#[test]
+fn expired_facts_between_unread_ones_leave_no_holes_in_the_position() {
+    for on_full in [OnFull::Pause, OnFull::Lag] {
+        let mut node = history_of(open().on_full(on_full).queue_capacity(1000).committing());
+        node.links[0].read(&mut node.client, at(0));
+        node.links[0].accept(&mut node.client, at(0), 1);
+        let long_ago = at(0).wall.saturating_sub(20 * MINUTE);
+        let mut facts = 0;
+        for seq in 1..=8000_u64 {
+            let fact = Fact {
+                epoch: Some(long_ago.as_millis() * 1000),
+                published_at: long_ago,
+                ttl_ms: seq.is_multiple_of(2).then_some(1000),
+                ..Fact::numbered(seq)
+            };
+            node.fact(at(0), 0, fact);
+            if seq.is_multiple_of(1000) {
+                facts += node.words().len();
+            }
+        }
+        let position = Positions::decode(&node.client.checkpoint(node.stream).unwrap()).unwrap();
+        let lane = &position.lanes()[0];
+        assert_eq!((facts, lane.seq, lane.untold.len()), (4000, 8000, 0));
+    }
+}
+
+#[test]
+fn a_repeat_does_not_prolong_the_time_in_which_a_twin_is_a_conflict() {
+    let mut limits = ClientLimits::default();
+    limits.recent_facts = 1;
+    let mut node = Node::with(base_config(signer(1)).limits(limits), 1, open());
+    // The time to live of the originals ends after 10 and 11 minutes.
+    let sent = [
+        (1, 0),
+        (2, MINUTE),
+        (3, MINUTE),
+        (1, 10 * MINUTE),
+        (2, 11 * MINUTE),
+    ];
+    for (seq, millis) in sent {
+        node.time(at(millis));
+        node.fact(at(millis), 0, dated(EPOCH, seq, millis));
+    }
+    node.time(at(12 * MINUTE));
+    assert_eq!(node.words(), ["1", "2", "3", "conflict 1..1 1"]);
+}
+
+#[test]
+fn a_position_without_dates_hides_no_later_value_of_an_earlier_run() {
+    let mut node = Node::new(1, open().committing());
+    for (epoch, seq) in [(EPOCH, 1), (EPOCH + 1, 1), (EPOCH + 1, 2)] {
+        node.fact(at(0), 0, dated(epoch, seq, 0));
+    }
+    node.words();
+    let position = node.client.checkpoint(node.stream).unwrap();
+    assert_eq!(Positions::decode(&position).unwrap().expiries(), None);
+    let request = open().mode(Mode::LatestOnly).resume_from(&position);
+    let mut node = Node::new(0, open());
+    node.client = client(base_config(signer(1)).station(None));
+    node.stream = node.client.subscribe(at(MINUTE), request.unwrap()).unwrap();
+    let (client, now) = (&mut node.client, at(MINUTE));
+    let mut station = Far::answer(client, now, signer(101), StationRef(0));
+    station.read(client, now);
+    station.accept(client, now, 1);
+    node.links = vec![station];
+    node.fact(now, 0, dated(EPOCH, 2, 1000));
+    assert_eq!(node.words().last().unwrap(), "2");
 }
 
 #[test]

@@ -90,6 +90,11 @@ impl Sequence {
         self.read.holes.count()
     }
 
+    #[inline]
+    pub(super) fn passed(&self) -> usize {
+        self.passed.as_ref().map_or(0, |it| it.count())
+    }
+
     /// Includes the spare capacity of the list.
     pub(super) fn memory(&self) -> usize {
         let passed = (self.passed.as_ref()).map_or(0, |it| size_of::<Ranges>() + it.memory());
