@@ -1,9 +1,9 @@
 //! A stream reports everything that is pending before it ends.
 
 use tidings::wire::Positions;
-use tidings::{Mode, OnFull};
+use tidings::{ClientLimits, Item, Misuse, Mode, OnFull};
 
-use crate::common::{Fact, Node, at, open};
+use crate::common::{Fact, Node, at, base_config, items, open, signer};
 
 const ENDINGS: [fn(&mut Node); 2] = [
     |node| node.client.close(at(2)),
@@ -83,4 +83,40 @@ fn a_disconnected_reader_learns_of_everything_that_it_missed() {
         4
     );
     assert_eq!(node.words(), ["1", "2", "3", "4", "lagged 6 0", "ended"]);
+}
+
+#[test]
+fn a_drained_subscription_still_gives_its_position() {
+    for (end, on_full) in ENDINGS.into_iter().zip([OnFull::Pause, OnFull::Lag]) {
+        let mut node = Node::new(1, open().on_full(on_full).committing());
+        (1..=2).for_each(|seq| node.seq(at(1), 0, seq));
+        end(&mut node);
+        let mut taken = items(&mut node.client, node.stream);
+        taken.retain(|item| matches!(item, Item::Fact(_)));
+        let [Item::Fact(first), Item::Fact(last)] = &taken[..] else {
+            panic!("not two facts");
+        };
+        let (client, stream) = (&mut node.client, node.stream);
+        assert_eq!(client.commit(stream, first), Err(Misuse::NotCommittable));
+        let position = client.commit(stream, last).unwrap();
+        assert_eq!(Positions::decode(&position).unwrap().lanes()[0].seq, 2);
+        assert_eq!(client.checkpoint(stream), Ok(position));
+    }
+}
+
+#[test]
+fn the_oldest_position_of_a_drained_subscription_makes_room_for_a_new_subscription() {
+    let mut limits = ClientLimits::default();
+    limits.subscriptions = 3;
+    let mut node = Node::with(base_config(signer(1)).limits(limits), 0, open());
+    let drained = [(); 3].map(|()| {
+        let stream = node.client.subscribe(at(0), open().committing()).unwrap();
+        node.client.unsubscribe(at(0), stream).unwrap();
+        assert_eq!(items(&mut node.client, stream).len(), 1);
+        stream
+    });
+    let errors = drained.map(|stream| node.client.checkpoint(stream).err());
+    assert_eq!(errors, [Some(Misuse::DeadHandle), None, None]);
+    node.client.discard_items(drained[2]);
+    assert_eq!(node.client.checkpoint(drained[2]), Err(Misuse::DeadHandle));
 }

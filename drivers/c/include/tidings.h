@@ -338,7 +338,8 @@ enum TidingsStatus tidings_is_subscribed(struct TidingsClient *client,
                                          uint64_t subscription,
                                          bool *subscribed);
 
-// Ends a subscription. Poll its items up to the notice `ended`, which makes the id stale.
+// Ends a subscription. Poll its items up to the notice `ended`. The id is then stale, except for
+// `tidings_position`.
 enum TidingsStatus tidings_unsubscribe(struct TidingsClient *client,
                                        struct TidingsNow now,
                                        uint64_t subscription);

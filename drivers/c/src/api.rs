@@ -460,7 +460,8 @@ pub extern "C" fn tidings_is_subscribed(
     })
 }
 
-/// Ends a subscription. Poll its items up to the notice `ended`, which makes the id stale.
+/// Ends a subscription. Poll its items up to the notice `ended`. The id is then stale, except for
+/// `tidings_position`.
 #[unsafe(no_mangle)]
 pub extern "C" fn tidings_unsubscribe(
     client: Option<&mut TidingsClient>,

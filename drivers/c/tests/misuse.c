@@ -136,6 +136,15 @@ static void life_of_a_subscription(TidingsClient *client) {
     use_id(client, ended, TIDINGS_STATUS_STALE_ID);
 }
 
+static void a_drained_subscription_gives_its_position(TidingsClient *client) {
+    EXPECT(OK, read(client, now, "a", "a/*", "open", TIDINGS_SINCE_NOW, NULL, 0, &id));
+    EXPECT(OK, unsubscribe(client, now, id));
+    EXPECT(OK, poll_item(client, id, &item, buffer, sizeof buffer));
+    assert(strcmp(item.notice, "ended") == 0);
+    EXPECT(OK, position(client, id, buffer, sizeof buffer, &len));
+    EXPECT(STALE_ID, poll_item(client, id, &item, buffer, sizeof buffer));
+}
+
 static void resending_needs_no_link_and_ends_in_time(void) {
     TidingsClient *client;
     EXPECT(NULL_POINTER, client_new_resending(NULL, 1000, now, &client));
@@ -266,6 +275,7 @@ int main(void) {
     bad_requests(client);
     life_of_a_link(client);
     life_of_a_subscription(client);
+    a_drained_subscription_gives_its_position(client);
     a_position_serves_only_its_own_reader(client);
     use_id(client, 0, TIDINGS_STATUS_STALE_ID);
     use_id(client, UINT64_MAX, TIDINGS_STATUS_STALE_ID);

@@ -97,7 +97,7 @@ impl Client {
         })
     }
 
-    /// Drops the items of a subscription that has ended, and counts the jobs among them.
+    /// Drops the items and the position of a subscription that has ended, and counts its jobs.
     #[doc(hidden)]
     pub fn discard_items(&mut self, reader: SubscriptionId) {
         while let Some(item) = self.poll_item(reader) {
@@ -105,6 +105,7 @@ impl Client {
                 workers.discarded += u64::from(fact.anycast());
             }
         }
+        self.subscriptions.forget_last_position(reader);
     }
 
     /// Whether a station has yet to be told that the program has its last job.

@@ -35,6 +35,7 @@ macro_rules! __callbacks {
     ($driver:ty) => {
         $crate::__callbacks! { @tests [$driver]
             a_checkpoint_before_the_first_fact_resumes
+            a_drained_subscription_gives_its_position
             a_plain_node_recognises_a_tls_station
             a_refused_subscription_is_reported_on_both_sides
             a_report_callback_may_call_the_node
@@ -152,6 +153,22 @@ pub fn a_checkpoint_before_the_first_fact_resumes<D: ExtendedDriver>(driver: &D)
             break;
         }
     }
+}
+
+/// A program learns only from `Ended` that it has read everything.
+pub fn a_drained_subscription_gives_its_position<D: ExtendedDriver>(driver: &D) {
+    let kit = Kit::new(driver);
+    let station = driver.start_station(settings("tcp")).unwrap();
+    let node = connect(driver, &station);
+    let mut facts = driver
+        .subscribe_and_wait(&node, open("a").committing(), TIMEOUT)
+        .unwrap();
+    _ = kit.publish(&node, numbered("a", 7));
+    kit.fact(&mut facts);
+    driver.close_node(node);
+    while !matches!(kit.notice(&mut facts), Notice::Ended { .. }) {}
+    let position = tidings::wire::Positions::decode(&D::checkpoint(&facts)).unwrap();
+    assert_eq!(position.lanes()[0].seq, 1);
 }
 
 /// Settings for a station on a free port.
