@@ -188,6 +188,12 @@ impl Lanes {
         self.bytes > 0
     }
 
+    /// Whether a lane waits for a missing number. No position lists the numbers behind that, even
+    /// if their facts were delivered, dropped or had expired, so the next run must get those again.
+    pub(super) fn awaits_numbers(&self) -> bool {
+        self.busy().any(|lane| lane.is_waiting)
+    }
+
     pub(super) fn ready(&self) -> Load {
         self.ready
     }
