@@ -14,6 +14,7 @@ import seed_mesh
 import seed_paced
 import seed_promise
 import seed_resend
+import seed_station
 
 HERE = pathlib.Path(__file__).resolve().parent
 VECTORS = HERE.parent.parent / "vectors"
@@ -23,7 +24,7 @@ PHASES = ["open", "opener", "challenge", "connect", "hello"]  # in the order of 
 # What a target found: each is an ordinary test as well.
 FOUND = {
     "cbor": ["89bbffff98018600020089"],  # a map of more than 2^63 entries whose first key is no key
-    "station": ["6230c169c006008c7704807c4f04996c4d00596c6705776cf700416ca30042"],  # a copy of an evicted entry, after a gap
+    "station": ["006230c169c006008c7704807c4f04996c4d00596c6705776cf700416ca30042"],  # a copy of an evicted entry, after a gap
 }
 
 
@@ -221,6 +222,10 @@ def client():
 
 
 def station():
+    return seed_station.inputs(station_scripts())
+
+
+def station_scripts():
     facts = [(PUBLISH, 10 + n, 0, seq) for n, seq in enumerate((0, 1, 3, 3, 9))]
     again = [(PUBLISH, 20 + n, 0, seq) for n, seq in enumerate((0, 10, 2))]
     for cuts in (b"\0", b"\2\1\5", b"\x08"):

@@ -1,6 +1,7 @@
 //! Turns fuzz input into options, publications, keys and edits.
 
 pub mod cuts;
+pub mod deployment;
 pub mod draft;
 pub mod edit;
 pub mod keys;

@@ -12,6 +12,8 @@ pub mod ledger;
 pub mod mesh;
 pub mod promise;
 pub mod reader;
+pub mod restores;
 pub mod resumes;
+pub mod roles;
 pub mod senders;
 pub mod trust;

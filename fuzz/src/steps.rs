@@ -6,3 +6,4 @@ pub mod history;
 pub mod jobs;
 pub mod mesh;
 pub mod node;
+pub mod restore;

@@ -23,6 +23,7 @@ use tidings::{
 use crate::harness::peer::{LINKS, ONES, PeerLink, honest, stream_of};
 use crate::harness::trace::Trace;
 use crate::input::cuts;
+use crate::input::deployment::Deployment;
 use crate::input::draft::{PublicationSpec, Repeatable};
 use crate::input::options::Options;
 use crate::models::accounts::Books;
@@ -35,6 +36,7 @@ use crate::models::mesh::{FEED_ID, PEERS, Peers};
 use crate::models::promise::Promise;
 use crate::models::reader::Reader;
 use crate::models::resumes::Resumes;
+use crate::models::roles::Roles;
 use crate::models::senders::Senders;
 use crate::models::trust::is_under_a_group;
 
@@ -104,6 +106,10 @@ pub struct Harness<'a> {
     pub resumes: Option<Resumes>,
     /// Present for a station.
     pub senders: Option<Senders>,
+    /// Present for a station.
+    pub roles: Option<Roles>,
+    /// It concerns only a station.
+    pub deployment: Deployment,
     pub credits: Credits,
     pub jobs: Jobs,
     /// The positions in a station's acceptances, without consecutive ones of the same run.
@@ -151,10 +157,10 @@ pub fn compare(
     let eager = DriverStyle::default();
     let setup = Options::new(first, is_thorough(data));
     let whole = harness(eager, steps, setup);
-    if setup.compares_traces() {
+    if whole.setup.compares_traces() {
         let cut = harness(DriverStyle { cuts, ..eager }, steps, setup);
         whole.trace.assert_same(&cut.trace);
-    } else if setup.compares_streams() {
+    } else if whole.setup.compares_streams() {
         let lazy = harness(DriverStyle { cuts, lazy: true }, steps, setup);
         whole.assert_same_streams(&lazy);
     }
@@ -186,6 +192,8 @@ impl<'a> Harness<'a> {
             kept: None,
             resumes: None,
             senders: None,
+            roles: None,
+            deployment: Deployment::default(),
             credits: Credits::default(),
             jobs,
             positions: Vec::new(),
@@ -341,7 +349,10 @@ impl<'a> Harness<'a> {
         } else {
             Role::Node
         };
-        let bits = self.setup.capabilities(is_station, flips);
+        let bits = self.deployment.capabilities(self.setup, is_station, flips);
+        self.jobs.opened(bits);
+        self.kept.iter_mut().for_each(|it| it.opened(at, bits));
+        self.roles.iter_mut().for_each(|it| it.opened(at, bits));
         let wire = PeerLink::new(id, self.connections, at, role, bits, dialled.is_some(), now);
         self.links[at] = Some(wire);
         for round in 0..6 {
@@ -399,6 +410,9 @@ impl<'a> Harness<'a> {
             }
             if let Some(senders) = &mut self.senders {
                 senders.arrived(at, frame);
+            }
+            if let Some(roles) = &mut self.roles {
+                roles.arrived(at, frame);
             }
         });
         if let Some(error) = fault {
@@ -742,6 +756,9 @@ impl<'a> Harness<'a> {
             }
             if let Some(senders) = &mut self.senders {
                 senders.wrote(at, frame);
+            }
+            if let Some(roles) = &self.roles {
+                roles.wrote(at, frame);
             }
             books.wrote(at, frame);
             if let Frame::Subscribed(answer) = frame {

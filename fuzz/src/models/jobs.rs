@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use tidings::code::OutcomeCode;
 use tidings::internal::fakes::FAKE_PROFILE;
+use tidings::wire::capability::JOBS;
 use tidings::wire::{Frame, JobStep, Publication, Route};
 use tidings::{Item, PublicationHash};
 
@@ -25,6 +26,8 @@ struct Counts {
 pub struct Jobs {
     /// Whether the machine is a client. Otherwise its peers are the workers.
     is_client: bool,
+    /// Whether a station may have met a link or a backbone without `jobs`, and so may push a job.
+    pub may_push: bool,
     /// By link and id.
     workers: BTreeMap<(usize, u64), Counts>,
     /// Each `publish` that awaits its answer, by link and id, with its job if that is genuine.
@@ -52,6 +55,11 @@ impl Jobs {
             is_client,
             ..Self::default()
         }
+    }
+
+    /// A new link announces these capabilities.
+    pub fn opened(&mut self, bits: u64) {
+        self.may_push |= !self.is_client && bits & JOBS == 0;
     }
 
     /// Records a frame from a peer.
@@ -97,7 +105,7 @@ impl Jobs {
             }
             Frame::Published(answer) => {
                 let job = self.unanswered.remove(&(at, answer.id));
-                if answer.outcome == OutcomeCode::Routed {
+                if answer.outcome == OutcomeCode::Routed && !self.may_push {
                     self.handed.extend(job.flatten());
                 }
             }

@@ -12,6 +12,7 @@ use tidings::{WallMs, topic};
 use crate::harness::disk::{Disk, Stored};
 use crate::input::draft::realm;
 use crate::models::mesh::FEED_ID;
+use crate::models::restores::Restores;
 
 /// One subscription to the kept realm.
 #[derive(Debug)]
@@ -39,6 +40,8 @@ struct Stream {
 #[derive(Debug)]
 pub struct Kept {
     pub disk: Disk,
+    /// Present if each start of the station has fresh entropy, as a restore requires.
+    pub restores: Option<Restores>,
     /// The sum of the wall clock's steps back. Stored times never fall, so they may be that much
     /// later than the times that they stand for.
     pub set_back_ms: u64,
@@ -53,6 +56,7 @@ impl Kept {
     pub fn new(disk: Disk, peers: usize) -> Self {
         Self {
             disk,
+            restores: None,
             set_back_ms: 0,
             peers,
             streams: BTreeMap::new(),
@@ -60,8 +64,18 @@ impl Kept {
         }
     }
 
+    /// A new link announces these capabilities.
+    pub fn opened(&mut self, at: usize, bits: u64) {
+        if let Some(restores) = &mut self.restores {
+            restores.opened(at, bits);
+        }
+    }
+
     /// Records a frame from a peer. `is_genuine` says whether a script has signed an object.
     pub fn arrived(&mut self, at: usize, frame: &Frame<'_>, is_genuine: impl Fn(&[u8]) -> bool) {
+        if let Some(restores) = &mut self.restores {
+            restores.arrived(at, frame);
+        }
         match frame {
             Frame::Subscribe(request) => self.subscribe(at, request, None),
             Frame::SubscribePaced(request) => {
@@ -110,6 +124,9 @@ impl Kept {
 
     /// Checks a frame that the station wrote.
     pub fn wrote(&mut self, at: usize, frame: &Frame<'_>) -> Option<()> {
+        if let Some(restores) = &mut self.restores {
+            restores.wrote(at, frame, &self.disk);
+        }
         let (log, streams) = (&self.disk.log[..], &mut self.streams);
         match frame {
             Frame::Published(answer) => {

@@ -53,7 +53,7 @@ fn resume(harness: &mut Harness<'_>, at: usize, [a, b, c]: [u8; 3]) -> Option<()
         realm: realm(),
         filter: FILTERS[usize::from(b % 5)],
         resume: Some(position),
-        worker: false,
+        worker: harness.deployment.is_worker(c),
     };
     harness.frame(at, &Frame::Subscribe(subscribe));
     Some(())

@@ -84,7 +84,7 @@ pub fn common(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3], raw: &[u8
                 realm: realm(),
                 filter: FILTERS[usize::from(b % 6)],
                 resume: (c & 1 == 1).then_some(position(c)),
-                worker: false,
+                worker: harness.deployment.is_worker(c),
             }),
         ),
         7 => harness.frame(at, &Frame::Unsubscribe(1 + u64::from(a % 8))),

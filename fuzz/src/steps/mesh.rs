@@ -51,7 +51,7 @@ pub fn step(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) -> bool {
             } else {
                 0
             },
-            worker: false,
+            worker: harness.deployment.is_worker(a),
         }),
         13 => Frame::InterestAck(InterestAck {
             accepted: &accepted,

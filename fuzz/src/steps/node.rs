@@ -58,17 +58,28 @@ fn limits(choice: u8) -> CreditLimits {
 /// `a` selects the limits and the pace, `b` the filter and the history, and `c` the position.
 fn subscribe(harness: &mut Harness<'_>, at: usize, [a, b, c]: [u8; 3]) {
     let handed = harness.positions.iter().nth_back(usize::from(c >> 7));
+    let resume = (c & 1 == 1).then(|| Position {
+        run: handed
+            .filter(|_| c & 2 == 0)
+            .map_or(RunId::new([c; 8]), |position| position.run),
+        offset: u64::from(c >> 2 & 31),
+    });
+    request(harness, at, [a, b, c], resume);
+}
+
+/// Like `subscribe`, from a given position. `c` selects only the role.
+pub(super) fn request(
+    harness: &mut Harness<'_>,
+    at: usize,
+    [a, b, c]: [u8; 3],
+    resume: Option<Position>,
+) {
     let subscribe = Subscribe {
         id: harness.next_id(at),
         realm: realm(),
         filter: FILTERS[usize::from(b % 8) % FILTERS.len()],
-        resume: (c & 1 == 1).then(|| Position {
-            run: handed
-                .filter(|_| c & 2 == 0)
-                .map_or(RunId::new([c; 8]), |position| position.run),
-            offset: u64::from(c >> 2 & 31),
-        }),
-        worker: false,
+        resume,
+        worker: harness.deployment.is_worker(c),
     };
     let wall = harness.now().wall;
     let times = [
