@@ -41,7 +41,13 @@ def watchers() -> Iterator[bytes]:
     watcher = step(paced.PACED, paced.UNLIMITED, paced.EVERYTHING, WATCHER) + step(WAIT, 2)
     for links in (b"", paced.reconnect(0x10, NO_WORKERS + NO_JOBS)):
         start = b"\x82\x01\x05" + links + FEEDS + claims + step(SEND, paced.TWO) + step(WAIT, 2)
-        yield start + watcher + both(ACK) + step(EVENT, 0, ANYCAST) + step(EVENT | 0x10, 0, ANYCAST, 1)
+        yield (
+            start
+            + watcher
+            + both(ACK)
+            + step(EVENT, 0, ANYCAST)
+            + step(EVENT | 0x10, 0, ANYCAST, 1)
+        )
 
 
 # `src/steps/restore.rs`
@@ -95,13 +101,21 @@ def connections() -> Iterator[bytes]:
         for script in (
             crowd + service + step(WAIT, 5) + step(ACCEPT, FIVE) + step(WAIT, 7) + step(ACCEPT),
             step(ACCEPT, SILENT) + (step(DELIVER, c=4) + step(WAIT, 6)) * 4,
-            step(ACCEPT, SILENT) + step(DAMAGE, 9, 1) + step(ACCEPT, 3) + step(RAW, 2) + b"\xff\xff",
+            step(ACCEPT, SILENT)
+            + step(DAMAGE, 9, 1)
+            + step(ACCEPT, 3)
+            + step(RAW, 2)
+            + b"\xff\xff",
             step(ACCEPT, SILENT + 3) + step(DELIVER) + step(DAMAGE, 90, 1) + service,
             reader + step(WINDOW, 4) + burst + step(PUBLISH, 1, ANYCAST) + step(PING) + service,
             stalled + service + step(DRIVER, GO_ON) + step(WINDOW | 0x10, 0, 1) + step(WAIT, 3),
             stalled + step(END, FLOOD) + step(WAIT, 4),
             stalled + step(DRIVER, FINISH, 9) + step(ACCEPT) + step(WAIT, 6),
-            reader + step(DRIVER, NO_POLLS) + step(ACCEPT, SILENT + FIVE) + late + step(DRIVER, FINISH),
+            reader
+            + step(DRIVER, NO_POLLS)
+            + step(ACCEPT, SILENT + FIVE)
+            + late
+            + step(DRIVER, FINISH),
         ):
             yield bytes([options]) + script
     for answer in (0, 1):
