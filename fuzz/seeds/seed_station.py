@@ -62,7 +62,8 @@ def restores() -> Iterator[bytes]:
         return step(DISK, form, back, paced.EVERYTHING + history)
 
     reader = step(paced.PACED, paced.UNLIMITED, paced.EVERYTHING + paced.NOW)
-    lost = reader + publish(0) + publish(0, 1) + step(DISK, BACK_UP) + publish(2) + publish(4)
+    # The last value of the second topic has no time to live.
+    lost = reader + publish(0) + publish(1, 1) + step(DISK, BACK_UP) + publish(2) + publish(4)
     full, free = step(paced.STORE, paced.FILL), step(paced.STORE, paced.FREE) + step(WAIT, 4)
     for kind in (MARKED, UNMARKED):
         restored = lost + step(DISK, kind)
@@ -72,6 +73,7 @@ def restores() -> Iterator[bytes]:
                 # The newest position is lost, and the sixth has survived.
                 for back in (0, 5):
                     yield start + resume(PLAIN, back) + resume(PACED, back, paced.LAST) + free
+                yield start + resume(PACED, 5) + free
                 for history in (paced.SINCE, paced.LAST):
                     yield start + step(paced.PACED, 1, paced.EVERYTHING + history) + free
         again = publish(6) + step(DISK, BACK_UP) + publish(8) + step(DISK, MARKED)

@@ -23,8 +23,8 @@ const SECOND: Duration = Duration::from_secs(1);
 const HANDSHAKE_TIME: Duration = Duration::from_secs(31);
 /// When a driver gives up a dial.
 const DIAL_TIME: Duration = Duration::from_secs(10);
-/// A node may ask for a probe every 15 minutes, and then has as long for its answer.
-const LONGEST_SILENCE: Duration = Duration::from_secs(35 * 60);
+/// A node may ask for a probe every 15 minutes, whose write may stall for three times as long.
+const LONGEST_SILENCE: Duration = Duration::from_secs(65 * 60);
 /// No hostile connection has this address.
 const MEMBER_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 9));
 
@@ -248,7 +248,7 @@ impl Driver {
         panic!("woken without end");
     }
 
-    /// Does all that needs no time to pass. Returns the endpoint's deadline, unless it has finished.
+    /// Does all that needs no time to pass. Returns the endpoint's deadline, if it has one.
     pub(crate) fn run(&mut self) -> Option<Instant> {
         for _ in 0..100_000 {
             let due = self.turn();
@@ -318,7 +318,9 @@ impl Driver {
     }
 
     fn close(&mut self, id: ConnectionId) {
-        assert!(self.sockets.remove(&id).is_some(), "{id:?} is closed twice");
+        let socket = self.sockets.remove(&id).expect("it has had no `Close`");
+        let is_in_time = socket.ends_by.is_none_or(|end| self.now.mono <= end);
+        assert!(is_in_time, "{id:?} is closed late");
         self.gate.closed(id);
         self.dial.take_if(|dial| *dial == id);
         let member = self.member.take_if(|member| member.id == id);

@@ -95,6 +95,11 @@ impl PeerLink {
         self.fed.extend_from_slice(bytes);
         while let Ok(FrameSplit::Frame { body, taken }) = next_frame(&self.fed, MAX_MAX_FRAME) {
             if let Ok(frame) = Frame::decode_with(body, self.peer.capabilities()) {
+                // No script publishes a tally, so the models need not tell these two apart.
+                let frame = match frame {
+                    Frame::SubscribeTallied(request) => Frame::SubscribePaced(request),
+                    other => other,
+                };
                 self.last_id = self.last_id.max(match frame {
                     Frame::Publish(publish) => publish.id,
                     Frame::Subscribe(request) => request.id,

@@ -7,7 +7,7 @@ use tidings::wire::Role;
 use tidings::wire::capability::{
     BATCH, CHECKED_POSITIONS, CREDIT, FLOW_CONTROL, HISTORY, JOBS, RESEND, WORKERS,
 };
-use tidings::{Binding, Client, ClientConfig, Instant, LinkEvent, Now, Seed, StationRef};
+use tidings::{Batches, Binding, Client, ClientConfig, Instant, LinkEvent, Now, Seed, StationRef};
 
 use crate::harness::peer::PeerLink;
 use crate::input::options::Options;
@@ -71,8 +71,8 @@ impl Deployment {
     }
 }
 
-/// The bits that a client with the default configuration announces. They come from its handshake,
-/// so that the scripts follow each change of the defaults.
+/// The bits that a [`default_client`] announces. They come from its handshake, so that the scripts
+/// get each new capability.
 pub fn default_capabilities() -> u64 {
     static BITS: LazyLock<u64> = LazyLock::new(|| {
         let now = Now::new(Instant::ORIGIN, START);
@@ -92,10 +92,15 @@ pub fn default_capabilities() -> u64 {
     *BITS
 }
 
-/// A client with the default configuration, and with one station on this host.
+/// A client as an `Endpoint` configures it by default, with one station on this host. A bare
+/// `ClientConfig` has no batch signatures, without which a station refuses history.
 pub fn default_client(key: u8, now: Now) -> Client {
     let config = ClientConfig::new(fake_signer(key.into())).allow_local(true);
-    let config = config.station(None).build().expect("the defaults");
+    let config = config
+        .batches(Batches::Sign)
+        .station(None)
+        .build()
+        .expect("the defaults");
     Client::new(config, Seed::new([key; 32]), entropy(key), now)
 }
 
