@@ -4,6 +4,7 @@ Unlike the other scripts, these begin with the byte that `src/input/deployment.r
 """
 
 from collections.abc import Iterable, Iterator
+from itertools import cycle
 
 import seed_jobs as jobs
 import seed_paced as paced
@@ -14,9 +15,9 @@ FEEDS = both(OPEN) + both(SUBSCRIBED) + both(ACK)
 
 
 def inputs(scripts: Iterable[bytes]) -> Iterator[bytes]:
-    """Plays each script in each deployment, and adds the scripts of this file."""
-    for script in scripts:
-        yield from (first + script for first in (OLD, SMALL_LIMITS, DEFAULTS))
+    """Plays each script with old links and with current ones, and adds the scripts of this file."""
+    for script, current in zip(scripts, cycle((DEFAULTS, SMALL_LIMITS, DEFAULTS))):
+        yield from (OLD + script, current + script)
     for script in (*watchers(), *restores()):
         yield from (first + script for first in (SMALL_LIMITS, DEFAULTS))
     yield from (CONNECTIONS + script for script in connections())

@@ -1,4 +1,4 @@
-//! The store of a station that keeps the realm, its backup, and a copy of all that it has committed.
+//! The store of a station that keeps the realm, its backup, and a copy of all its commits.
 
 use tidings::internal::fakes::FAKE_PROFILE;
 use tidings::store::{Entry, Event, MemoryStore, Request};
