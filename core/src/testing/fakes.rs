@@ -1,12 +1,14 @@
-//! Cheap and repeatable stand-ins for keys, entropy, an external log and a store of records.
+//! Cheap and repeatable stand-ins for keys, entropy, a caller, an external log and a record store.
 //!
 //! The simulator exports them. The fuzz targets use them without compiling the simulator.
 
+mod caller;
 mod external_log;
 mod record_store;
 
 use sha2::{Digest, Sha256};
 
+pub use self::caller::seal_request;
 pub use self::external_log::{ExternalLog, LogDriver};
 pub use self::record_store::Store;
 use crate::crypto::{Profile, PublicKey, SignError, Signer};
