@@ -12,8 +12,10 @@ from random import Random
 
 Steps = list[int]
 
-# First bytes: plain, guarded, guarded with answers, paced, and resending.
-OPTIONS = bytes.fromhex("00 06 08 0b  10 18  40 43 46 48 48  60 61 66 68 68 6a  c0 d0")
+# First bytes: lean settings, the defaults, and the defaults with views if the script is paced.
+SETTINGS = bytes.fromhex("00  01 01  03")
+# Second bytes: plain, guarded, guarded with answers, jobs, paced, and resending.
+OPTIONS = bytes.fromhex("00 06 08 0b  10 18  40 43 46 48 48  50  60 61 66 68 68 6a  c0 d0")
 COMMIT = [0xE4, 0, 0, 0]
 RESTART = [0xF4, 0, 0, 0]
 
@@ -23,8 +25,10 @@ class Script:
 
     def __init__(self, rng: Random) -> None:
         self.rng = rng
+        self.settings = rng.choice(SETTINGS)
         self.options = rng.choice(OPTIONS)
         self.is_paced = self.options >> 4 == 6
+        self.is_viewing = self.is_paced and self.settings == 3
         self.is_guarded = self.options >> 4 in (1, 4)
         self.numbers = rng.sample(range(8), rng.randint(1, 6))
         self.epochs = rng.sample(range(4), rng.choice([1, 1, 2, 3]))
@@ -120,15 +124,62 @@ class Script:
             return [kind, self.byte(0), self.rng.randrange(3), self.byte()]
         return [0xFB, 2, self.byte(), self.byte()]
 
+    def job(self) -> Steps:
+        """A station offers a job, or answers one."""
+        kind = self.kind(self.rng.choice([0x69, 0x69, 0x6E]))
+        step = [kind, self.byte(0, 1), self.byte(0, 0), self.rng.choice(self.numbers)]
+        return step if self.options == 0x50 else []
+
+    def read(self) -> Steps:
+        """A reader commits as `read` does, or saves that position before a restart."""
+        save = self.bit(0.5)
+        return [0xC4, save, self.byte(0), 0] + RESTART * save * self.bit(0.6)
+
+    def restore(self) -> Steps:
+        return [0x24, self.rng.choice(self.links), self.byte(0), self.byte()]
+
+    def presence(self) -> Steps:
+        return [0x34, self.byte(), self.byte(), self.byte()]
+
+    def line(self) -> Steps:
+        """The program makes several calls, withdraws one, or holds the line."""
+        choice = self.rng.randrange(8)
+        count = self.rng.choice([1, 3, 5]) if choice < 5 else 1
+        return [0x44, choice, self.byte(0, 0, 1), self.byte(0, 0)] * count
+
+    def caller(self) -> Steps:
+        if self.bit(0.3):
+            return [0x54, self.rng.randrange(3), self.byte(0), self.byte(0), *self.tick()]
+        return [self.kind(0x64), self.byte(0), self.byte(0, 0, 1), self.byte(0)]
+
+    def service(self) -> Steps:
+        if self.bit(0.4):
+            return [0x54, self.rng.choice([3, 3, 4, 5, 5, 7]), self.byte(0), self.byte()]
+        return [self.kind(0x94), self.byte(0, 2, 10), self.byte(0, 1), self.byte(0)]
+
+    def load(self) -> Steps:
+        """A station accepts a view's subscription, sends last values and ends the replay."""
+        link = self.kind(0x60)
+        steps = [link + 11, 0, 0, self.byte(0, 0)]
+        for _ in range(self.rng.randrange(3)):
+            steps += [link + 9, 128, *self.event()[2:]]
+        return [*steps, link + 12, 2, 0, 0]
+
     def draw(self) -> bytes:
         rng = self.rng
         # Each script leaves out about half of these, so that the others come close together.
         optional = [self.wait, self.tick, self.jump, self.subscribe, self.unsubscribe, self.frame]
         optional += [self.reconnect, self.commit, self.restart, self.slow_down, self.call]
         weights = {step: rng.choice([0, 0, 1, 2]) for step in optional}
+        if self.settings != 0:
+            weights |= {step: rng.choice([0, 0, 1]) for step in (self.read, self.restore)}
+            weights[rng.choice([self.line, self.caller, self.service, self.presence])] = rng.choice(
+                [0, 0, 20]
+            )
+        weights[self.job], weights[self.load] = 4 * (self.options == 0x50), 4 * self.is_viewing
         weights[self.event], weights[self.burst] = rng.choice([6, 12]), rng.choice([0, 0, 4])
         weights[self.answer] = 4 if self.options >> 4 == 1 else rng.randrange(2)
-        script = [self.options, *rng.choices([1, 7, 40, 200], k=self.options % 8)]
+        script = [self.settings, self.options, *rng.choices([1, 7, 40, 200], k=self.options % 8)]
         script += self.subscribe() * self.bit(0.8 if self.is_paced else 0.4)
         length = rng.choice([6, 12, 25, 50])
         for step in rng.choices(list(weights), list(weights.values()), k=length):

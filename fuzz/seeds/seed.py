@@ -6,6 +6,7 @@ import json
 import pathlib
 import sys
 
+import seed_application
 import seed_backbone
 import seed_drivers
 import seed_extensions
@@ -200,6 +201,12 @@ def guarded():
 
 
 def client():
+    yield from seed_application.client()
+    for settings in (seed_application.LEAN, seed_application.DEFAULTS):
+        yield from (settings + script for script in client_scripts())
+
+
+def client_scripts():
     yield from guarded()
     yield from seed_resend.client()
     yield from seed_paced.client()

@@ -6,3 +6,4 @@ pub mod edit;
 pub mod keys;
 pub mod options;
 pub mod script;
+pub mod settings;

@@ -20,6 +20,7 @@ use tidings::{
     Question, Station, StationRef, SubscriptionId, Turn, WallMs,
 };
 
+use crate::harness::application::Application;
 use crate::harness::peer::{LINKS, ONES, PeerLink, honest, stream_of};
 use crate::harness::trace::Trace;
 use crate::input::cuts;
@@ -94,6 +95,10 @@ pub struct Harness<'a> {
     pub asks: Asks,
     /// Present for a client.
     pub promise: Option<Promise>,
+    /// Present for a client with the default settings.
+    pub application: Option<Application>,
+    /// The bits that the peers announce beside those of the options.
+    pub capabilities: u64,
     /// Present for a station with peers.
     pub peers: Option<Peers>,
     /// Present for a station with an external log.
@@ -181,6 +186,8 @@ impl<'a> Harness<'a> {
             setup,
             asks: Asks::new(asked),
             promise: None,
+            application: None,
+            capabilities: 0,
             peers: None,
             backbone: None,
             kept: None,
@@ -250,6 +257,11 @@ impl<'a> Harness<'a> {
         self.books.readers.push(reader);
     }
 
+    /// The client, and the models of its program.
+    pub fn program(&mut self) -> Option<(&mut Application, &mut Client)> {
+        self.application.as_mut().zip(self.under.client())
+    }
+
     /// The number of subscriptions that the application has made in this run of the client.
     pub fn reader_count(&self) -> usize {
         self.readers.len()
@@ -260,10 +272,33 @@ impl<'a> Harness<'a> {
         self.drain();
         let position = self.under.client()?.checkpoint(self.readers[index]);
         self.say(format_args!("{index} commits {position:02x?}"));
+        if position.is_ok() {
+            self.books.readers[index].uncommitted.clear();
+        }
         let next = self.books.successor(index);
         // The call can queue notices.
         self.drain();
         Some((position.ok()?, next))
+    }
+
+    /// Commits the items that a reader has taken, as the drivers' `read` does.
+    pub fn mark(&mut self, index: usize) -> Option<()> {
+        self.drain();
+        let id = *self.readers.get(index)?;
+        let (application, client) = self.program()?;
+        let is_marked = application.reads.reader(id).commit(client).is_ok();
+        self.books.readers[index].mark(is_marked);
+        Some(())
+    }
+
+    /// Returns the position of a reader's last [`mark`](Self::mark), and its next run's reader.
+    pub fn marked(&mut self, index: usize) -> Option<(Vec<u8>, Reader)> {
+        self.drain();
+        let id = *self.readers.get(index)?;
+        let (application, client) = self.program()?;
+        let position = application.reads.reader(id).committed(client);
+        self.say(format_args!("{index} has committed {position:02x?}"));
+        Some((position.ok()?, self.books.successor(index)))
     }
 
     /// Replaces the client without a warning, as a crash does. The new one has no links or readers.
@@ -285,6 +320,7 @@ impl<'a> Harness<'a> {
         self.links = [const { None }; LINKS];
         self.asks = Asks::new(self.asks.bounds);
         self.books.restart();
+        self.application = self.application.take().map(|_| Application::default());
         self.wanted.clear();
         self.readers.clear();
     }
@@ -341,7 +377,7 @@ impl<'a> Harness<'a> {
         } else {
             Role::Node
         };
-        let bits = self.setup.capabilities(is_station, flips);
+        let bits = self.setup.capabilities(is_station, flips) | self.capabilities;
         let wire = PeerLink::new(id, self.connections, at, role, bits, dialled.is_some(), now);
         self.links[at] = Some(wire);
         for round in 0..6 {
@@ -386,6 +422,9 @@ impl<'a> Harness<'a> {
         let taken = wire.clean;
         wire.read_fed(bytes, |frame| {
             self.books.record_arrival(at, frame, now, taken);
+            if let Some(application) = &mut self.application {
+                application.arrived(at, frame);
+            }
             self.credits.arrived(at, frame);
             if self.setup.jobs {
                 self.jobs
@@ -470,6 +509,9 @@ impl<'a> Harness<'a> {
             if let Some(promise) = &mut self.promise {
                 promise.signed(now, &sent, may_need_seal);
             }
+            if let Some(application) = &mut self.application {
+                application.views.signed(sent);
+            }
         } else {
             self.books.forged.insert(object.clone());
         }
@@ -505,12 +547,22 @@ impl<'a> Harness<'a> {
                 turns += 1;
                 assert!(turns < 100_000, "work that does not end");
             }
+            let links = self.links.iter().flatten().count();
             self.drain();
+            // The end of a link is an input, after which a client's line is due at once.
+            if self.links.iter().flatten().count() < links
+                && (self.application.as_ref()).is_some_and(|it| it.line.calls() > 0)
+            {
+                continue;
+            }
             let due = self.under.machine().poll_timeout();
             assert!(
                 due.is_none_or(|due| due > now.mono),
                 "still due after its time"
             );
+            if let Some((application, client)) = self.program() {
+                application.balance(client, now);
+            }
             self.answer_honestly();
             if next == until {
                 return;
@@ -532,6 +584,9 @@ impl<'a> Harness<'a> {
     fn down(&mut self, at: usize, link: LinkId) {
         let now = self.now();
         self.books.ended(at);
+        if let Some(application) = &mut self.application {
+            application.ended(at);
+        }
         self.jobs.ended(at);
         self.credits.ended(at);
         if let Some(kept) = &mut self.kept {
@@ -677,7 +732,12 @@ impl<'a> Harness<'a> {
             Action::Dial { station } => {
                 self.wanted.insert(station);
             }
-            Action::Ready(_) => {}
+            Action::Ready(ready) => {
+                let now = self.now();
+                if let Some((application, client)) = self.program() {
+                    application.handle_ready(client, ready, now);
+                }
+            }
             other => {
                 self.say(format_args!("{other:?}"));
                 match &other {
@@ -743,7 +803,9 @@ impl<'a> Harness<'a> {
             if let Some(senders) = &mut self.senders {
                 senders.wrote(at, frame);
             }
-            books.wrote(at, frame);
+            if !(self.application.as_mut()).is_some_and(|it| it.wrote(at, frame)) {
+                books.wrote(at, frame);
+            }
             if let Frame::Subscribed(answer) = frame {
                 self.positions.push(answer.position);
                 self.positions.dedup_by_key(|position| position.run);
@@ -799,12 +861,19 @@ impl<'a> Harness<'a> {
     fn items(&mut self, index: usize) -> bool {
         let (id, mut moved) = (self.readers[index], false);
         while self.books.readers[index].appetite != Some(0)
-            && let Some(item) = self.under.client().and_then(|client| client.poll_item(id))
+            && let Some(item) = self.poll_item(id)
         {
             moved = true;
             self.item(index, &item);
         }
         moved
+    }
+
+    fn poll_item(&mut self, id: SubscriptionId) -> Option<Item> {
+        match self.program() {
+            Some((application, client)) => application.reads.poll_item(client, id),
+            None => self.under.client()?.poll_item(id),
+        }
     }
 
     fn item(&mut self, index: usize, item: &Item) {
@@ -819,6 +888,9 @@ impl<'a> Harness<'a> {
         }
         self.books.item(index, item, now);
         self.jobs.item(item);
+        if let Some(application) = &mut self.application {
+            application.restores.item(index, item);
+        }
     }
 
     /// Lets the machine become idle, and checks that every loss was reported.

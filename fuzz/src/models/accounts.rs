@@ -12,11 +12,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidings::code::OutcomeCode;
+use tidings::code::{OutcomeCode, UnopenedReason};
 use tidings::internal::fakes::FAKE_PROFILE;
 use tidings::topic;
 use tidings::wire::{Body, Frame, History, Publication, Route, SubscribePaced};
-use tidings::{Item, Mode, NodeId, Notice, Now, PublicationHash, SubscriptionStatus, WallMs};
+use tidings::{
+    Duration, Item, Mode, NodeId, Notice, Now, PublicationHash, SubscriptionStatus, WallMs,
+};
 
 use crate::harness::peer::LINKS;
 use crate::input::draft::{Lookup, Sent};
@@ -33,6 +35,8 @@ struct LinkSubscription {
     accepted: bool,
     /// At a client: the exclusive reader that it serves. `None` if it is shared.
     owner: Option<usize>,
+    /// Whether its frame names it a worker.
+    is_worker: bool,
     /// The history that it asks for, and its `since`.
     history: Option<(History, WallMs)>,
     /// At a client: whether a `progress` may have raised its floor.
@@ -61,6 +65,7 @@ impl LinkSubscription {
         };
         let wired = Self {
             filter: request.filter.to_owned(),
+            is_worker: request.worker,
             history,
             ..Self::default()
         };
@@ -109,6 +114,10 @@ pub struct Books {
     pub roomy: bool,
     /// Whether a client has too few digests to tell every conflict from a copy.
     pub forgets_digests: bool,
+    /// A client's `order_timeout`.
+    pub order_timeout: Duration,
+    /// Whether a client's stations tell workers from watchers.
+    pub has_roles: bool,
     /// The size of a client's table of recent publications.
     pub dedup_entries: usize,
     /// Whether the station reads an external or a kept log, which loses entries without counting.
@@ -160,6 +169,7 @@ impl Books {
             || reader.group.is_some();
         for sent in self.genuine.values() {
             let is_passed = reader.seen.contains(&sent.hash)
+                && !reader.uncommitted.contains(&sent.hash)
                 || self.latest > sent.until
                 || sent.seal.is_some()
                 || self.trust.covering(sent.topic).is_some();
@@ -178,6 +188,8 @@ impl Books {
             at_once: before.at_once,
             roomy: before.roomy,
             forgets_digests: before.forgets_digests,
+            order_timeout: before.order_timeout,
+            has_roles: before.has_roles,
             dedup_entries: before.dedup_entries,
             forged: before.forged,
             genuine: before.genuine,
@@ -246,8 +258,15 @@ impl Books {
             let reader = &self.readers[*index];
             assert_eq!(reader.filter, wired.filter, "another filter was accepted");
             assert!(owners.len() == 1 || !reader.is_exclusive, "it is shared");
+            let role = self.has_roles && reader.is_worker;
+            assert_eq!(wired.is_worker, role, "the station is told another role");
             wired.owner = reader.scope(*index);
         }
+    }
+
+    /// The exclusive reader that an accepted subscription serves.
+    pub fn owner(&self, at: usize, id: u64) -> Option<usize> {
+        self.wired[at].get(&id)?.owner
     }
 
     /// Records an unsubscribe. An upstream subscription without readers ends immediately, even
@@ -386,6 +405,13 @@ impl Books {
                 self.wired[at].remove(id);
             }
             Frame::Publish(publish) if !self.made.is_empty() => self.published(publish.publication),
+            Frame::Job(_, id) => {
+                let owner = self.owner(at, *id).map(|index| &self.readers[index]);
+                assert!(
+                    owner.is_none_or(|it| it.is_worker),
+                    "a watcher asks for jobs"
+                );
+            }
             // A station.
             Frame::Subscribed(subscribed) => {
                 if let Some(wired) = self.wired[at].get_mut(&subscribed.id) {
@@ -508,9 +534,12 @@ impl Books {
                     return;
                 };
                 if self.roomy {
-                    self.lanes.check_fact(reader, sent, fact.late(), now);
+                    let timing = (now, self.order_timeout);
+                    self.lanes.check_fact(reader, sent, fact.late(), timing);
                 }
-                reader.seen.insert(hash);
+                if reader.seen.insert(hash) {
+                    reader.uncommitted.insert(hash);
+                }
                 (reader.epochs).insert((sent.publisher, sent.topic), sent.epoch);
                 self.expiry.handed(index, reader, sent, fact);
                 self.trust.handed(reader, sent, fact, now, self.at_once);
@@ -536,6 +565,9 @@ impl Books {
                     let sent: Vec<&Sent> = self.genuine.values().filter(named).collect();
                     self.trust.unopened(reader, &sent, *reason, exact);
                     let number = (of.publisher, of.topic.clone(), of.epoch, *seq, *seq);
+                    if *seal_key_id == [0; 8] && is_final(*reason) {
+                        reader.abandoned.push(number.clone());
+                    }
                     reader.sealed.push(number);
                     let told = reader.unopened.entry(name).or_default();
                     told.push(of.epoch);
@@ -550,9 +582,9 @@ impl Books {
                     assert!(is_allowed, "told twice");
                 }
                 Notice::CaughtUp => {
-                    let is_owed = reader.floor.is_some() && !reader.is_caught_up;
+                    let is_owed = reader.floor.is_some() && reader.history.is_none();
                     assert!(is_owed, "`CaughtUp` was not owed");
-                    reader.is_caught_up = true;
+                    reader.history = Some(reader.seen.clone());
                 }
                 Notice::Resynced { of } => {
                     if has_room_for_holes {
@@ -681,4 +713,13 @@ impl Books {
             }
         }
     }
+}
+
+/// Whether a later run cannot hope for a grant that this one has lacked (WIRE.md section 11).
+fn is_final(reason: UnopenedReason) -> bool {
+    use UnopenedReason::{MembershipUnknown, NoDistributor, NotAMember, NotAuthorized};
+    !matches!(
+        reason,
+        MembershipUnknown | NoDistributor | NotAMember | NotAuthorized
+    )
 }

@@ -3,14 +3,13 @@
 //! The promise lets a client give up early, as long as it says so. These checks forbid that for a
 //! client that has room. Each applies only if all that was signed for a lane fits into its limits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tidings::{Duration, Instant, Mode, NodeId, Now, SequenceId};
 
 use crate::input::draft::Sent;
 use crate::models::reader::Reader;
 
-const ORDER_TIMEOUT: Duration = Duration::from_millis(250);
 /// The limit `order_max_buffer` of the target.
 const MAX_HELD: usize = 8;
 
@@ -40,12 +39,22 @@ impl Lanes {
     }
 
     /// Checks a fact that a reader has not yet recorded.
-    pub(crate) fn check_fact(&self, reader: &Reader, sent: &Sent, is_late: bool, now: Now) {
+    pub(crate) fn check_fact(
+        &self,
+        reader: &Reader,
+        sent: &Sent,
+        is_late: bool,
+        (now, order_timeout): (Now, Duration),
+    ) {
         let lane = self.of(sent);
         if sent.one || sent.epoch.is_none() || reader.passed.is_some() {
             return;
         }
-        if reader.mode == Mode::Ordered && is_late && reader.floor.is_none() {
+        // Until `CaughtUp`, a lane begins at its first fact without waiting for earlier ones.
+        let began_live =
+            |history: &BTreeSet<_>| !lane.iter().any(|it| history.contains(&it.0.hash));
+        let waits = reader.floor.is_none() || reader.history.as_ref().is_some_and(began_live);
+        if reader.mode == Mode::Ordered && is_late && waits {
             // "Late facts": the reader has passed the number if it refused an unsealed first copy.
             let may_be_refused = |other: &Sent| {
                 sent.seal.is_some() && other.seal.is_none() && other.has_number_of(sent)
@@ -54,7 +63,7 @@ impl Lanes {
                 other.epoch == sent.epoch
                     && !may_be_refused(other)
                     && (other.from..=other.until).contains(&now.wall)
-                    && now.mono < at.saturating_add(ORDER_TIMEOUT)
+                    && now.mono < at.saturating_add(order_timeout)
             };
             assert!(
                 lane.len() > MAX_HELD || !lane.iter().all(could_wait),

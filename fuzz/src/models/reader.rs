@@ -23,6 +23,9 @@ pub struct Reader {
     pub mode: Mode,
     /// Whether it has a subscription of its own on each link, as under `OnFull::Pause`.
     pub is_exclusive: bool,
+    pub is_worker: bool,
+    /// Whether it commits, is ordered and pauses when full, so that `read` can keep its position.
+    pub has_marks: bool,
     /// Whether its facts wait for as long as their lookups fail.
     pub is_patient: bool,
     /// If it asks for history, the time before which it wants nothing.
@@ -32,6 +35,8 @@ pub struct Reader {
     /// Each publication with its first arrival time in µs.
     pub expected: Vec<(Sent, u64)>,
     pub seen: BTreeSet<PublicationHash>,
+    /// Those of `seen` that have followed the last commit.
+    pub uncommitted: BTreeSet<PublicationHash>,
     pub skipped: Vec<Range>,
     /// What the earlier runs have skipped.
     skipped_earlier: Vec<Range>,
@@ -45,11 +50,15 @@ pub struct Reader {
     pub unopened: BTreeMap<Name, Vec<u64>>,
     /// The numbers of those notices, whatever their keys.
     pub sealed: Vec<Range>,
+    /// Those of unsealed facts that have lacked their group's policy for a final reason. A position
+    /// passes them, also if that group is left before the commit.
+    pub abandoned: Vec<Range>,
     /// The epoch of the last fact of each publisher and topic.
     pub epochs: BTreeMap<(NodeId, &'static str), Option<u64>>,
     /// Publications that notices count without naming them.
     pub counted: u64,
-    pub is_caught_up: bool,
+    /// The facts that have preceded `CaughtUp`. `None` until that notice.
+    pub history: Option<BTreeSet<PublicationHash>>,
     pub ended: bool,
     /// The application unsubscribed. Queued items may still follow.
     pub left: bool,
@@ -64,11 +73,14 @@ impl Reader {
             group: None,
             mode,
             is_exclusive: false,
+            is_worker: false,
+            has_marks: false,
             is_patient: false,
             floor: None,
             appetite: None,
             expected: Vec::new(),
             seen: BTreeSet::new(),
+            uncommitted: BTreeSet::new(),
             skipped: Vec::new(),
             skipped_earlier: Vec::new(),
             overdue: BTreeSet::new(),
@@ -76,9 +88,10 @@ impl Reader {
             resynced: Vec::new(),
             unopened: BTreeMap::new(),
             sealed: Vec::new(),
+            abandoned: Vec::new(),
             epochs: BTreeMap::new(),
             counted: 0,
-            is_caught_up: false,
+            history: None,
             ended: false,
             left: false,
         }
@@ -87,8 +100,7 @@ impl Reader {
     /// The same subscription in the next run. Only a reader of history keeps its holes open.
     pub fn resumed(&self) -> Self {
         let mut passed = self.passed.clone().unwrap_or_default();
-        // A position may pass a number that was reported as `Unopened`, sealed or not.
-        passed.extend_from_slice(&self.sealed);
+        passed.extend_from_slice(&self.abandoned);
         if self.floor.is_none() {
             passed.extend_from_slice(&self.skipped);
         }
@@ -96,12 +108,23 @@ impl Reader {
             source: self.source.clone(),
             group: self.group,
             is_exclusive: self.is_exclusive,
+            is_worker: self.is_worker,
+            has_marks: self.has_marks,
             is_patient: self.is_patient,
             // The stations have chosen the time in the position.
             floor: self.floor.map(|_| WallMs::new(0)),
             passed: Some(passed),
             skipped_earlier: [&self.skipped_earlier[..], &self.skipped].concat(),
             ..Self::new(self.filter, self.from, self.mode)
+        }
+    }
+
+    /// Checks and records the result of a commit by `read`.
+    pub fn mark(&mut self, is_marked: bool) {
+        let is_due = self.has_marks && !self.ended;
+        assert_eq!(is_marked, is_due, "`read` commits for {self:?}");
+        if is_marked {
+            self.uncommitted.clear();
         }
     }
 

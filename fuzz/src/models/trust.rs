@@ -149,14 +149,19 @@ impl Trust {
         self.member_sources[usize::from(is_invited)] = true;
     }
 
-    /// Ends earlier verdicts before a new one is recorded. The client keeps separate verdicts for
-    /// `members` and `invited`, but asks the same question. With both, the earlier one may last.
+    /// The client keeps separate verdicts for `members` and `invited`, but asks the same question.
+    fn asks_twice(&self, of: &(String, NodeId)) -> bool {
+        of.0.is_empty() && self.member_sources == [true; 2]
+    }
+
+    /// Ends earlier verdicts before a new one is recorded, unless it may concern the other source.
     fn verdicts(&mut self, of: &(String, NodeId), now: Now) -> (&mut Verdicts, u64) {
+        let asks_twice = self.asks_twice(of);
         let (verdicts, now) = (
             self.verdicts.entry(of.clone()).or_default(),
             now.mono.as_micros(),
         );
-        if !of.0.is_empty() || self.member_sources != [true; 2] {
+        if !asks_twice {
             end(&mut verdicts.admitted, now);
             end(&mut verdicts.refused, now);
         }
@@ -202,7 +207,7 @@ impl Trust {
         if let Some(source) = &reader.source {
             let of = (source.clone(), sent.publisher);
             assert!(
-                self.may_speak(&of, &sent.hash),
+                self.may_speak(&of, &sent.hash, reader.is_patient),
                 "its publisher was not admitted"
             );
         }
@@ -221,18 +226,29 @@ impl Trust {
         }
     }
 
-    /// Whether the publisher was admitted on arrival or while the publication could wait.
-    fn may_speak(&self, of: &(String, NodeId), hash: &PublicationHash) -> bool {
+    /// Whether the publisher was admitted on arrival or while the publication could wait. A patient
+    /// reader waits through failed lookups, but not beyond a refusal.
+    fn may_speak(&self, of: &(String, NodeId), hash: &PublicationHash, is_patient: bool) -> bool {
         let Some((times, at_once)) = self.arrived.get(hash) else {
             return true;
         };
         let Some(verdicts) = self.verdicts.get(of) else {
             return false;
         };
-        let longest = if *at_once { LOOKUP_US } else { u64::MAX / 2 };
+        let waits_until = |at: u64| {
+            let starts = verdicts.refused.iter().map(|span| span[0]);
+            let refused_at = starts
+                .filter(|start| *start > at && !self.asks_twice(of))
+                .min();
+            match (at_once, is_patient) {
+                (true, false) => at + LOOKUP_US,
+                (true, true) => refused_at.unwrap_or(u64::MAX).max(at + LOOKUP_US),
+                (false, _) => u64::MAX,
+            }
+        };
         let meets = |a: &Span, b: &Span| a[0] <= b[1] && b[0] <= a[1];
         let mut admitted = verdicts.admitted.iter();
-        admitted.any(|span| times.iter().any(|at| meets(span, &[*at, at + longest])))
+        admitted.any(|span| times.iter().any(|at| meets(span, &[*at, waits_until(*at)])))
     }
 
     /// Checks the reason of an `Unopened` notice.
