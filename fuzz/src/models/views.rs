@@ -139,7 +139,7 @@ impl Views {
         let is_same = values.eq(shown.clone().map(|sent| sent.hash));
         assert!(is_same, "the changes do not add up to the values");
         assert_eq!(view.status(), model.status, "a status is not announced");
-        // A view removes values at whole seconds, and notices a jump of the clock at its next timer.
+        // A view removes values at whole seconds, and follows a clock jump at its next timer.
         if let Some(before) = before.filter(|before| before.mono < now.mono) {
             let wall = before.wall.min(now.wall).saturating_sub(1_000);
             for sent in shown {

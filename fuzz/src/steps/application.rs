@@ -92,7 +92,7 @@ fn presence(harness: &mut Harness<'_>, [a, b, c]: [u8; 3]) -> Option<()> {
 
 /// The program publishes through the line, withdraws a call, or holds the line, as `a` selects.
 ///
-/// `b` selects the topic and whether it is a job, or the call to withdraw, and `c` the time to live.
+/// `b` selects the topic and whether it is a job, or the call to withdraw. `c` is the time to live.
 fn line(harness: &mut Harness<'_>, [a, b, c]: [u8; 3]) -> Option<()> {
     let topics = if harness.setup.guarded {
         GUARDED
