@@ -7,3 +7,4 @@ pub mod edit;
 pub mod keys;
 pub mod options;
 pub mod script;
+pub mod settings;
