@@ -1,6 +1,7 @@
 """credit.json: a station that holds its realm in memory and paces subscriptions."""
 
 from cast import ALICE, NOW, REALM, Who, publication
+from constants import K
 from family import Family
 from model_cbor import enc
 from model_station import Json
@@ -42,9 +43,15 @@ class PacedScript(Script):
         self.request(by, "subscribe", {"filter": "**", **fields}, wanted)
 
     def paced(self, *wanted: str, by: str = "bob", **fields: object) -> None:
+        self.pace(by, "subscribe_paced", fields, wanted)
+
+    def worker(self, *wanted: str, by: str = "bob", **fields: object) -> None:
+        self.pace(by, "subscribe_paced_worker", fields, wanted)
+
+    def pace(self, name: str, kind: str, fields: Json, wanted: tuple[str, ...]) -> None:
         limits = {"items": AMPLE, "bytes": AMPLE, "paced": "always"}
         defaults = {"realm": REALM, "filter": "**", "since": 0, **limits}
-        self.request(by, "subscribe_paced", defaults | fields, wanted)
+        self.request(name, kind, defaults | fields, wanted)
 
     def credit(self, *wanted: str, **limits: int) -> None:
         fields = {"id": self.last_ids["bob"], "items": AMPLE, "bytes": AMPLE}
@@ -91,7 +98,7 @@ def backlog(f: Family, topics: str, ring_items: int = 100) -> PacedScript:
 
 def family() -> Family:
     f = Family("credit", "WIRE.md section 9.10: paced subscriptions at a station without a store.")
-    for add in (directions, limits, catching_up, anycast, uncovered, parking):
+    for add in (directions, limits, catching_up, anycast, uncovered, parking, workers):
         add(f)
     return f
 
@@ -274,3 +281,29 @@ def parking(f: Family) -> None:
         s.wait(501)
         s.credit("skipped overrun", *events(2, 3))
         s.save(f"more_{raised}_without_{spent}_do_not_extend_the_wait")
+
+
+def workers(f: Family) -> None:
+    def watched() -> PacedScript:
+        """Carol's paced subscription has credit, but only watches."""
+        s = PacedScript(f)
+        s.connect("alice", FLOW_CONTROL)
+        s.connect("bob", CREDIT | K.workers)
+        s.connect("carol", CREDIT | K.workers)
+        s.paced("subscribed 0:0", "caught_up", by="carol")
+        return s
+
+    s = watched()
+    s.publish(UNWANTED, one=1)
+    s.worker("subscribed 0:0", "caught_up")
+    s.publish(ROUTED, "event", one=1)
+    s.publish(ROUTED, *events(1, 1))
+    s.save("a_paced_worker_gets_anycasts_and_a_paced_watcher_none")
+
+    s = watched()
+    s.worker("subscribed 0:0", "caught_up", items=1)
+    s.publish(ROUTED, "event", one=1)
+    s.publish("published queue_full", one=1)
+    s.credit(items=2)
+    s.publish(ROUTED, "event", one=1)
+    s.save("a_watcher_does_not_stand_in_for_a_paced_worker_without_credit")

@@ -9,6 +9,7 @@ CAPABLE = BATCH | CREDIT | HISTORY
 END = ("replayed", "caught_up")
 # The log has one run for offset 0, and another for the entries of each start.
 FIRST_RUN = "checkpoint 1:0"
+HOLE = "skipped peer_interrupted"
 
 
 def stored(f: Family, topics: str, bob: int = CAPABLE) -> PacedScript:
@@ -22,8 +23,8 @@ def stored(f: Family, topics: str, bob: int = CAPABLE) -> PacedScript:
     return s
 
 
-def restart(s: PacedScript, store: str = "intact", bob: int = CAPABLE) -> None:
-    s.step({"restart": store})
+def restart(s: PacedScript, store: str = "intact", bob: int = CAPABLE, **more: bool) -> None:
+    s.step({"restart": store, **more})
     s.connect("alice", CAPABLE)
     s.connect("bob", bob)
 
@@ -31,6 +32,8 @@ def restart(s: PacedScript, store: str = "intact", bob: int = CAPABLE) -> None:
 def family() -> Family:
     f = Family("history", "WIRE.md section 9.11: a station that keeps a realm.")
     for add in (refusals, starts, last_values, overlapping_runs, expiry, positions, damage):
+        add(f)
+    for add in (restores, values_in_doubt):
         add(f)
     return f
 
@@ -257,3 +260,93 @@ def damage(f: Family) -> None:
         restart(s)
         s.paced("subscribed 0:0", FIRST_RUN, *stream, *END, history="since")
         s.save(f"damage_to_entry_{offset}_of_3_is_an_overrun_without_a_count")
+
+
+def backed_up(f: Family, topics: str = "aa") -> PacedScript:
+    """A marked backup has `topics`, and lacks one later entry. Bob knows their run as 0."""
+    s = stored(f, topics)
+    s.step({"backup": True, "marked": True})
+    s.publish(ROUTED)
+    s.subscribe(f"subscribed 0:{len(topics) + 1}")
+    s.now = 10_000
+    return s
+
+
+def restored(f: Family, topics: str = "aa") -> PacedScript:
+    """The station has started on that backup at 10 s, which was 3 s ago."""
+    s = backed_up(f, topics)
+    restart(s, "backup")
+    s.now += 3000
+    return s
+
+
+def restores(f: Family) -> None:
+    replay = ["subscribed 1:0", "checkpoint 0:0", *events(1, 2)]
+    s = restored(f)
+    s.publish(ROUTED)
+    s.paced(*replay, HOLE, "checkpoint 2:3", "event 4", *END, history="since")
+    assert judge(f.name, s.inputs)["steps"][-1]["out"][4]["ages"] == [12_000, 3000]
+    s.save("restore_stores_a_hole_from_the_newest_entry_until_the_start")
+
+    s = restored(f)
+    s.paced("subscribed 1:0", HOLE, "checkpoint 2:3", *END, history="since", filter="b")
+    s.save("restore_is_reported_for_every_filter")
+
+    s = restored(f)
+    s.paced("subscribed 0:2", "event 2", HOLE, "checkpoint 1:3", "caught_up", resume=(0, 1))
+    s.save("restore_is_reported_after_a_covered_position")
+
+    s = restored(f)
+    s.paced("subscribed 1:3", *END, history="now")
+    s.save("restore_is_not_reported_at_the_end_of_the_log")
+
+    s = restored(f)
+    s.paced("subscribed 0:2", HOLE, "checkpoint 1:3", *END, history="since", since=NOW + 10_000)
+    s.unsubscribe()
+    s.paced("subscribed 1:3", *END, history="since", since=NOW + 10_001)
+    s.save("restore_is_not_reported_for_a_history_since_a_later_time")
+
+    s = restored(f)
+    s.publish(ROUTED)
+    s.paced("subscribed 0", "checkpoint 1:3", "event 4", *END, history="since", resume=(0, 3))
+    s.save("restore_is_not_reported_again_after_expired")
+
+    s = restored(f)
+    restart(s)
+    s.paced(*replay, HOLE, "checkpoint 2:3", *END, history="since")
+    s.save("restore_leaves_one_hole_for_all_later_starts")
+
+    s = backed_up(f)
+    restart(s, "backup", trial=True)
+    s.paced(*replay, *END, history="since")
+    s.now += 5000
+    restart(s)
+    s.paced(*replay, HOLE, "checkpoint 2:3", *END, history="since")
+    s.save("restore_keeps_its_mark_during_a_trial")
+
+    s = backed_up(f)
+    s.step({"disk_full": True})
+    restart(s, "backup")
+    s.paced(*replay, HOLE, *END, history="since")
+    s.save("restore_is_reported_from_memory_on_a_full_disk")
+
+
+def values_in_doubt(f: Family) -> None:
+    s = restored(f, "ab")
+    s.paced("subscribed 1:3", HOLE, *events(0, 0), *END, history="last")
+    s.save("restore_is_reported_once_before_the_last_values")
+
+    s = restored(f, "ab")
+    s.publish(ROUTED)
+    s.paced("subscribed 1:4", "event", *END, history="last", filter="a")
+    s.unsubscribe()
+    s.paced("subscribed 1:4", HOLE, "event", *END, history="last", filter="b")
+    s.save("restore_casts_no_doubt_on_a_topic_that_is_written_again")
+
+    s = restored(f)
+    s.step({"backup": True, "marked": True})
+    restart(s, "backup")
+    s.now += 1000
+    s.paced("subscribed 1:4", HOLE, "event", *END, history="last")
+    assert judge(f.name, s.inputs)["steps"][-1]["out"][1]["ages"] == [13_000, 1000]
+    s.save("restore_of_a_restored_log_doubts_last_values_over_both_holes")

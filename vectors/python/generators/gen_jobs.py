@@ -1,6 +1,6 @@
 """jobs.json: how a station, a worker and a sender handle jobs (WIRE.md section 9.16)."""
 
-from cast import ALICE, NOW, REALM, publication
+from cast import ALICE, NOW, OTHER, REALM, publication
 from constants import K
 from family import Family
 from model import judge
@@ -11,6 +11,7 @@ from script import body
 OLDER = K.flow_control | K.workers
 NEWER = OLDER | K.jobs
 FORGED = {"signature": ALICE.sign(b"another message")}
+AMPLE = 2**53 - 1
 SEEDS = {"alice": 1, "bob": 2, "carol": 4}
 SUBSCRIBE = body("subscribe_worker", id=1, realm=REALM, filter="**", options={})
 
@@ -69,6 +70,19 @@ class AtStation(Trace):
         request = body("publish", id=self.last_id, route="one", publication=signed)
         self.step({"from": "alice", "hex": request}, *wanted)
 
+    def paced_worker(self, capabilities: int, items: int) -> None:
+        """Bob subscribes with this limit."""
+        self.step({"connect": "bob", "seed": SEEDS["bob"], "capabilities": capabilities | K.credit})
+        limits = {"items": items, "bytes": AMPLE, "paced": "always", "since": 0}
+        request = body("subscribe_paced_worker", id=1, realm=REALM, filter="**", **limits)
+        self.step({"from": "bob", "hex": request}, "bob subscribed", "bob caught_up")
+
+    def grant(self, items: int, *wanted: str) -> None:
+        """The station may take a moment to use the credit, so the links are read 100 ms later."""
+        request = body("credit", id=1, items=items, bytes=AMPLE)
+        self.step({"from": "bob", "hex": request, "stalled": True})
+        self.wait(100, *wanted)
+
     def says(self, name: str, kind: str, *wanted: str, number: int = 1) -> None:
         fields = {} if kind == "goodbye" else {"id": number}
         self.step({"from": name, "hex": body(kind, **fields)}, *wanted)
@@ -77,10 +91,11 @@ class AtStation(Trace):
 class AtWorker(Trace):
     """Each station accepts the subscription, and the program has not read yet."""
 
-    def __init__(self, family: Family, *capabilities: int) -> None:
-        super().__init__(family, "worker", stations=len(capabilities))
+    def __init__(self, family: Family, *capabilities: int, **config: bool) -> None:
+        super().__init__(family, "worker", stations=len(capabilities), **config)
         for station, bits in enumerate(capabilities):
-            self.step({"connect": station, "capabilities": bits}, f"{station} subscribe_worker")
+            kind = "subscribe_paced_worker" if bits & K.credit else "subscribe_worker"
+            self.step({"connect": station, "capabilities": bits}, f"{station} {kind}")
 
     def accepted(self) -> "AtWorker":
         for station in range(self.inputs["config"]["stations"]):
@@ -123,9 +138,9 @@ class AtSender(Trace):
 
 def family() -> Family:
     f = Family("jobs", "WIRE.md section 9.16: jobs at a station, a worker and a sender.")
-    for add in (offers, holds, ends_of_offers, drains, pushes):
+    for add in (offers, holds, ends_of_offers, drains, pushes, paced_at_station):
         add(f)
-    for add in (requests, answers, worker_frames, resends):
+    for add in (requests, answers, worker_frames, paced_worker, resends):
         add(f)
     return f
 
@@ -282,6 +297,33 @@ def pushes(f: Family) -> None:
         s.save(f"pushes_a_job_{name}_without_the_bit")
 
 
+def paced_at_station(f: Family) -> None:
+    s = AtStation(f)
+    s.paced_worker(NEWER, 0)
+    s.says("bob", "job_wanted")
+    s.send(job(1), "bob job_offer 1")
+    s.says("bob", "job_taken", "alice published routed")
+    s.save("offers_a_job_to_a_paced_worker_without_credit")
+
+    s = AtStation(f)
+    s.paced_worker(NEWER, 1)
+    s.send(job(1))
+    s.says("bob", "job_wanted", "bob job_offer 1")
+    s.says("bob", "job_taken", "alice published routed")
+    s.step({"connect": "carol", "seed": SEEDS["carol"], "capabilities": OLDER})
+    request = body("publish", id=1, route="one", publication=publication(OTHER, one=1))
+    s.step({"from": "carol", "hex": request}, "bob event", "carol published routed")
+    s.save("uses_no_credit_for_an_offer")
+
+    s = AtStation(f)
+    s.paced_worker(OLDER, 0)
+    s.send(job(1))
+    s.send(job(2))
+    s.grant(1, "alice published routed", "bob event")
+    s.times_out(1900, "alice published queue_full")
+    s.save("holds_a_job_until_a_paced_worker_without_the_bit_has_credit")
+
+
 def waiting(f: Family, stations: int = 1) -> AtWorker:
     """A worker whose first request stands at each station."""
     s = AtWorker(f, *[NEWER] * stations).accepted()
@@ -376,6 +418,25 @@ def worker_frames(f: Family) -> None:
         s = waiting(f)
         s.receive(0, kind, "0 goodbye unexpected_frame", id=1)
         s.save(f"ends_the_link_at_{kind}")
+
+
+def paced_worker(f: Family) -> None:
+    s = AtWorker(f, NEWER | K.credit, NEWER, paced=True).accepted()
+    s.poll("0 job_wanted", "1 job_wanted")
+    s.offer(0, 1, job(1), "1 job_returned")
+    s.poll("0 job_taken", "job 1")
+    s.save("asks_when_paced_without_waiting_for_caught_up")
+
+    s = AtWorker(f, NEWER | K.credit, paced=True).accepted()
+    s.receive(0, "progress", offset=0, behind_ms=0)
+    s.receive(0, "caught_up", id=1)
+    s.poll("0 job_wanted")
+    s.offer(0, 1, job(1))
+    s.poll("0 job_taken", "job 1")
+    s.receive(0, "event", offset=0, publication=job(2))
+    s.poll("job 2")
+    s.poll("0 job_wanted")
+    s.save("takes_offered_and_pushed_jobs_when_paced")
 
 
 def resends(f: Family) -> None:

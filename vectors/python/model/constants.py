@@ -115,8 +115,10 @@ class K:
     jobs_hold_ms = 2000
     jobs_answer_ms = 3000
     jobs_take_ms = 1000
+    credit = 128
     history = 256
     credit_active_ms = 10_000
+    history_restored_peer = b"\xff" * 32
     mesh_label = b"TIDINGS-MESH-ID-V1"
     mesh_accepted_bytes = 512
     mesh_outstanding_peers = 8
@@ -141,6 +143,8 @@ class K:
     sequences_brief_seq = 1
     sequences_recent_share = 4
     sequences_digests = 4096
+    sequences_ranges_share = 2
+    sequences_untold_share = 2
 
     # Links: liveness, redial.
     probe_misses = 2

@@ -1,5 +1,6 @@
 """Jobs as a station, a worker and a sender handle them: WIRE.md section 9.16, for one topic."""
 
+from collections import Counter
 from dataclasses import dataclass
 from typing import Any
 
@@ -50,6 +51,9 @@ class JobStation(Station):
         self.asks: dict[bytes, int] = {}
         # The answer for each `tbs` that may have run.
         self.remembered: dict[bytes, str] = {}
+        # The limit on items of each node with a paced subscription. Its bytes never run out.
+        self.limits: dict[bytes, int] = {}
+        self.events: Counter[bytes] = Counter()
 
     def step(self, step: Json) -> Json:
         self.now = step["at_ms"]
@@ -84,6 +88,12 @@ class JobStation(Station):
             self.end_link(link, None)
         elif kind == "publish" and frame["route"] == "one":
             self.accept(link, frame)
+        elif kind == "subscribe_paced_worker":
+            self.subscribe(link, kind, frame)
+            self.limits[link.node] = frame["items"]
+            link.send("caught_up", id=frame["id"])
+        elif kind == "credit":
+            self.limits[link.node] = max(self.limits[link.node], frame["items"])
         elif kind in (*WORKER_FRAMES, "unsubscribe"):
             if frame["id"] in link.workers & set(link.filters):
                 self.hear(link, kind)
@@ -107,6 +117,9 @@ class JobStation(Station):
 
     def workers(self) -> list[Link]:
         return [link for link in self.links.values() if link.workers & set(link.filters)]
+
+    def has_credit(self, link: Link) -> bool:
+        return link.node not in self.limits or self.events[link.node] < self.limits[link.node]
 
     def hear(self, link: Link, kind: str) -> None:
         """Handles what a worker says about its subscription."""
@@ -142,10 +155,12 @@ class JobStation(Station):
         for job in sorted((job for job in self.jobs if not job.worker), key=Job.rank):
             bit = job.sender.capabilities & K.jobs
             pushed = [worker for worker in self.workers() if not worker.capabilities & bit]
+            pushed = list(filter(self.has_credit, pushed))
             if pushed:
+                self.events[pushed[0].node] += 1
                 pushed[0].send("event", id=min(pushed[0].workers), via="direct", offset=0)
                 self.settle(job, "routed")
-            elif self.asking:
+            elif self.asking and bit:
                 job.worker = worker = self.asking.pop(0)
                 job.answer_by = self.now + K.jobs_answer_ms
                 fields = {"ask": self.asks[worker.node], "seq": tbs_of(job.frame)["seq"]}
@@ -184,7 +199,8 @@ class Offer:
 class Worker:
     """A node with one subscription, whose id is 1 on each link."""
 
-    def __init__(self, _: Json) -> None:
+    def __init__(self, config: Json) -> None:
+        self.is_paced = "paced" in config
         self.now = 0
         self.requests: dict[int, Request] = {}
         self.is_waiting = False
@@ -202,9 +218,7 @@ class Worker:
             self.answer("job_returned")
             self.is_waiting = False
         if "connect" in step:
-            self.requests[step["connect"]] = Request(step["capabilities"])
-            fields = {"realm": REALM.hex(), "filter": TOPIC, "options": {}}
-            self.send(step["connect"], "subscribe_worker", **fields)
+            self.subscribe(step["connect"], step["capabilities"])
         elif "disconnect" in step:
             self.end_link(step["disconnect"])
         elif "from" in step:
@@ -213,6 +227,14 @@ class Worker:
         self.delivered += len(delivered)
         self.ask()
         return {"out": sorted(self.out, key=lambda frame: frame["to"]) + delivered}
+
+    def subscribe(self, station: int, capabilities: int) -> None:
+        self.requests[station] = Request(capabilities)
+        fields = {"realm": REALM.hex(), "filter": TOPIC}
+        if self.is_paced and capabilities & K.credit:
+            self.send(station, "subscribe_paced_worker", paced="always", **fields)
+        else:
+            self.send(station, "subscribe_worker", options={}, **fields)
 
     def send(self, station: int, frame_type: str, **fields: object) -> None:
         self.out.append({"to": station, "frame_type": frame_type, "id": 1, **fields})

@@ -4,7 +4,7 @@ Each link has at most one subscription. Every publication is valid and no copy, 
 ends. `model_station` covers those rules.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 import model_wire as wire
 from cast import NOW, REALM
@@ -39,8 +39,19 @@ class Entry:
 
 
 @dataclass
+class Hole:
+    """An entry for a possible loss from the time `since` until `stored_at`."""
+
+    offset: int
+    run: int
+    stored_at: int
+    since: int
+
+
+@dataclass
 class Subscription:
     request: Json
+    is_worker: bool
     run: int
     offset: int
     active_since: int
@@ -53,9 +64,17 @@ class Subscription:
     resumed_in: int | None = None
     replay_end: int | None = None
     is_caught_up: bool = False
+    # Whether the outcome `expired` has reported every hole.
+    has_gap: bool = False
+    # The holes that it is yet to get: before a last value in doubt, and from memory.
+    doubt: Hole | None = None
+    unstored: Hole | None = None
 
     def matches(self, entry: Entry) -> bool:
         return bool(wire.matches(self.request["filter"].encode(), entry.tbs["topic"].encode()))
+
+    def publications(self, entries: list[Entry | Hole]) -> list[Entry]:
+        return [entry for entry in entries if isinstance(entry, Entry) and self.matches(entry)]
 
     def has_credit(self) -> bool:
         paced = self.request.get("paced")
@@ -83,8 +102,12 @@ class PacedStation:
         self.any_answers: bool = config.get("any_answers", False)
         self.now = self.run = self.frames = 0
         self.links: dict[str, Link] = {}
-        self.log: list[Entry] = []
-        self.backup: list[Entry] = []
+        self.log: list[Entry | Hole] = []
+        self.backup: list[Entry | Hole] = []
+        # The stored times with which the log and its backup are marked as copies.
+        self.mark_at: int | None = None
+        self.backup_mark_at: int | None = None
+        self.unstored: Hole | None = None
         # The offsets that their ring has overwritten.
         self.dropped: set[int] = set()
         self.damaged: set[int] = set()
@@ -103,9 +126,9 @@ class PacedStation:
             self.receive(self.links[step["from"]], step)
         elif "backup" in step:
             self.backup = list(self.log)
+            self.backup_mark_at = self.log[-1].stored_at if "marked" in step else None
         elif "restart" in step:
-            self.run, self.links = self.run + 1, {}
-            self.log = list(self.backup) if step["restart"] == "backup" else self.log
+            self.restart(step)
         elif "damage" in step:
             self.damaged.add(step["damage"])
         elif "disk_full" in step:
@@ -123,6 +146,19 @@ class PacedStation:
         self.frames += len(out)
         return {"out": out}
 
+    def restart(self, step: Json) -> None:
+        self.run, self.links, self.unstored = self.run + 1, {}, None
+        if step["restart"] == "backup":
+            self.log, self.mark_at = list(self.backup), self.backup_mark_at
+        if self.mark_at is None or "trial" in step:
+            return
+        hole = Hole(len(self.log) + 1, self.run, NOW + self.now, self.mark_at)
+        if self.is_disk_full:
+            self.unstored, self.has_failed = hole, True
+        else:
+            self.log.append(hole)
+            self.mark_at = None
+
     def settle(self) -> None:
         """Sends and admits until nothing more can happen."""
         while True:
@@ -137,6 +173,8 @@ class PacedStation:
             kind, frame = read_frame(bytes.fromhex(step["hex"]), "open", link.capabilities)
             if frame is None:
                 return
+            is_worker = kind.endswith("_worker") or not link.capabilities & K.workers
+            kind = kind.removesuffix("_worker")
             if kind in ("caught_up", "replayed", "checkpoint"):
                 raise Refused("unknown_id")
             if kind in ("subscribe", "subscribe_paced", "publish"):
@@ -152,7 +190,8 @@ class PacedStation:
         elif kind == "publish":
             link.parked.append(frame)
         elif kind in ("subscribe", "subscribe_paced"):
-            self.subscribe(link, frame, self.listed_runs[step["run"]] if "run" in step else None)
+            run = self.listed_runs[step["run"]] if "run" in step else None
+            self.subscribe(link, frame, run, is_worker=is_worker)
         elif not sub or sub.request["id"] != frame["id"]:
             return
         elif kind == "unsubscribe":
@@ -187,7 +226,7 @@ class PacedStation:
 
     # Subscribing
 
-    def subscribe(self, link: Link, request: Json, run: int | None) -> None:
+    def subscribe(self, link: Link, request: Json, run: int | None, *, is_worker: bool) -> None:
         history, end = request.get("history"), len(self.log)
         if history and not (link.capabilities & K.history and request["realm"] == REALM):
             link.send("refused", id=request["id"], reason="not_kept")
@@ -195,7 +234,8 @@ class PacedStation:
         if history and not link.capabilities & K.batch:
             link.send("refused", id=request["id"], reason="not_allowed")
             return
-        sub = link.subscription = Subscription(request, self.run_at(link, end), end, self.now)
+        sub = Subscription(request, is_worker, self.run_at(link, end), end, self.now)
+        link.subscription = sub
         if "resume" in request:
             resume, position = self.resume(link, sub, run)
         else:
@@ -205,13 +245,18 @@ class PacedStation:
             resume, position = {"outcome": "none"}, self.position(sub.run, sub.offset)
         link.send("subscribed", id=request["id"], resume=resume, position=position)
         sub.replay_end = end if history else None
+        sub.has_gap = resume["outcome"] == "expired"
+        if "resume" in request or history in ("since", "last"):
+            sub.unstored = self.unstored
         if history == "last":
             counted: list[Entry] = []
-            for entry in filter(sub.matches, self.log):
+            for entry in sub.publications(self.log):
                 if entry.counts(counted):
                     counted.append(entry)
             last = {entry.tbs["topic"]: entry for entry in counted}
-            sub.last_values = [e for e in self.log[: sub.offset] if e in last.values()]
+            sub.last_values = [e for e in counted if e in last.values() and e.offset <= sub.offset]
+            if holes := [entry for entry in self.log if isinstance(entry, Hole)]:
+                sub.doubt = replace(holes[-1], since=min(hole.since for hole in holes))
 
     def resume(self, link: Link, sub: Subscription, run: int | None) -> tuple[Json, Json]:
         """Moves the subscription to its start. Returns the outcome and the live position."""
@@ -225,7 +270,7 @@ class PacedStation:
             return {"outcome": "resumed", "count": len(replay)}, self.position(run, end)
         if "paced" in sub.request:
             shared = self.run_ends().get(run, 0) if link.capabilities & K.history else 0
-            after = self.unsent(sub, asked if is_in_log else shared)
+            after = self.ahead(sub, asked if is_in_log else shared)
             retained = [entry.offset for entry in after if entry.offset not in self.dropped]
             sub.reported = set(self.dropped)
             sub.offset = min(retained, default=len(self.log) + 1) - 1
@@ -236,15 +281,23 @@ class PacedStation:
     # A subscription's stream
 
     def unsent(self, sub: Subscription, after: int | None = None) -> list[Entry]:
-        return list(filter(sub.matches, self.log[sub.offset if after is None else after :]))
+        return sub.publications(self.log[sub.offset if after is None else after :])
+
+    def ahead(self, sub: Subscription, after: int) -> list[Entry | Hole]:
+        return [e for e in self.log[after:] if isinstance(e, Hole) or sub.matches(e)]
 
     def stream(self, link: Link, sub: Subscription) -> None:
         while sub.last_values and sub.has_credit():
+            if sub.doubt and sub.last_values[0].offset < sub.doubt.offset:
+                self.report_hole(link, sub, sub.doubt)
+                sub.doubt = None
             self.send_event(link, sub, sub.last_values.pop(0), 0)
-        while not sub.last_values and (unsent := self.unsent(sub)):
+        while not sub.last_values and (ahead := self.ahead(sub, sub.offset)):
             self.end_replay(link, sub)
-            entry, history = unsent[0], "history" in sub.request
-            if entry.offset in self.damaged:
+            entry, history = ahead[0], "history" in sub.request
+            if isinstance(entry, Hole):
+                self.report_hole(link, sub, entry)
+            elif entry.offset in self.damaged:
                 link.send("skipped", id=sub.request["id"], count=0, reason="overrun")
             elif entry.offset in self.dropped:
                 if entry.offset not in sub.reported:
@@ -264,10 +317,19 @@ class PacedStation:
         if sub.last_values:
             return
         sub.offset = len(self.log)
+        if sub.unstored:
+            self.report_hole(link, sub, sub.unstored)
+            sub.unstored = None
         self.end_replay(link, sub)
         if "paced" in sub.request and not sub.is_caught_up:
             sub.is_caught_up = True
             self.mark(link, sub, "caught_up")
+
+    def report_hole(self, link: Link, sub: Subscription, hole: Hole) -> None:
+        if not sub.has_gap:
+            ages = [NOW + self.now - time for time in (hole.since, hole.stored_at)]
+            fields = {"count": 0, "peer": K.history_restored_peer.hex(), "ages": ages}
+            link.send("skipped", id=sub.request["id"], reason="peer_interrupted", **fields)
 
     def end_replay(self, link: Link, sub: Subscription) -> None:
         if sub.replay_end is not None and sub.offset >= sub.replay_end:
@@ -307,10 +369,12 @@ class PacedStation:
 
     def subscribers(self, entry: Entry) -> list[tuple[Link, Subscription]]:
         pairs = [(link, link.subscription) for link in self.links.values()]
-        return [(link, sub) for link, sub in pairs if sub and sub.matches(entry)]
+        matching = [(link, sub) for link, sub in pairs if sub and sub.matches(entry)]
+        return [(link, sub) for link, sub in matching if sub.is_worker or "one" not in entry.tbs]
 
     def overwritten_by(self, entry: Entry) -> Entry | None:
-        on_topic = [old for old in self.log if old.tbs["topic"] == entry.tbs["topic"]]
+        publications = [old for old in self.log if isinstance(old, Entry)]
+        on_topic = [old for old in publications if old.tbs["topic"] == entry.tbs["topic"]]
         ring = [old for old in on_topic if old.offset not in self.dropped]
         is_full = len(ring) >= self.ring_items and not self.is_kept
         return ring[0] if is_full and "one" not in entry.tbs else None

@@ -104,15 +104,18 @@ class Station:
         if kind == "ping":
             link.send("pong", nonce=frame["nonce"].hex())
         elif kind in ("subscribe", "subscribe_worker"):
-            link.filters[frame["id"]] = frame["filter"]
-            if link.is_worker(kind):
-                link.workers.add(frame["id"])
-            position = {"run": self.run, "offset": self.offset}
-            link.send("subscribed", id=frame["id"], resume={"outcome": "none"}, position=position)
+            self.subscribe(link, kind, frame)
         elif kind == "unsubscribe":
             link.filters.pop(frame["id"], None)
         elif kind == "publish":
             link.send("published", id=frame["id"], **self.answer(link, frame))
+
+    def subscribe(self, link: Link, kind: str, frame: Json) -> None:
+        link.filters[frame["id"]] = frame["filter"]
+        if link.is_worker(kind):
+            link.workers.add(frame["id"])
+        position = {"run": self.run, "offset": self.offset}
+        link.send("subscribed", id=frame["id"], resume={"outcome": "none"}, position=position)
 
     def answer(self, link: Link, frame: Json) -> Json:
         try:

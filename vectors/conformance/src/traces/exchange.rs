@@ -7,7 +7,7 @@ use serde_json::Value;
 use tidings::Now;
 use tidings::crypto::Profile;
 use tidings::pump::Machine;
-use tidings::wire::capability::{JOBS, WORKERS};
+use tidings::wire::capability::{CREDIT, JOBS, WORKERS};
 use tidings::wire::{Frame, Publication};
 
 use crate::entry::{Error, Fields, Result, without_nulls};
@@ -27,8 +27,11 @@ pub(super) fn send(machine: &mut dyn Machine, peer: Option<&mut Peer>, step: &Va
 pub(super) fn receive(machine: &mut dyn Machine, peer: &Peer, now: Now) -> Result<Vec<Value>> {
     let mut out = Vec::new();
     for body in peer.receive(machine, now)? {
-        let frame = Frame::decode_with(&body, WORKERS | JOBS)?;
-        if !matches!(frame, Frame::Ping(_) | Frame::Progress(_)) {
+        let frame = Frame::decode_with(&body, CREDIT | WORKERS | JOBS)?;
+        if !matches!(
+            frame,
+            Frame::Ping(_) | Frame::Progress(_) | Frame::Credit(_)
+        ) {
             out.push(describe(&frame)?);
         }
     }

@@ -7,10 +7,12 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use tidings::crypto::Profile;
 use tidings::wire::{Frame, Publication};
-use tidings::{Action, Client, ClientConfig, Item, Outcome, Publish, RealmId, SubscriptionId};
+use tidings::{
+    Action, Client, ClientConfig, Item, OnFull, Outcome, Publish, RealmId, SubscriptionId,
+};
 
 use super::exchange::{receive, send};
-use crate::entry::{Fields, Result, at, key, unknown};
+use crate::entry::{Fields, Result, at, key, unknown, without_nulls};
 use crate::peer::{self, Peer, advance, decode};
 
 const TOPIC: &str = "io.example/acme/shop/orders/placed_v1";
@@ -34,7 +36,11 @@ fn realm() -> RealmId {
 fn worker(entry: &Value) -> Result<Value> {
     let count = entry["config"].int("stations")?;
     let mut client = peer::client(peer::config(key(2)), count, [3; 32], at(0))?;
-    let reader = client.subscribe(at(0), peer::lagging(realm(), TOPIC).worker())?;
+    let mut request = peer::lagging(realm(), TOPIC).worker();
+    if entry["config"].has("paced") {
+        request = request.on_full(OnFull::Pause);
+    }
+    let reader = client.subscribe(at(0), request)?;
     let (mut stations, mut delivered) = (BTreeMap::<u8, Peer>::new(), 0);
     entry.each_step(|step| {
         let (now, mut job) = (step.now()?, None);
@@ -57,7 +63,11 @@ fn worker(entry: &Value) -> Result<Value> {
         for (index, station) in &stations {
             for mut frame in receive(&mut client, station, now)? {
                 frame["to"] = json!(index);
-                out.push(frame);
+                // A paced worker chooses these.
+                for key in ["items", "bytes", "since"] {
+                    frame[key] = Value::Null;
+                }
+                out.push(without_nulls(frame));
             }
         }
         delivered += usize::from(job.is_some());

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use tidings::crypto::Profile;
+use tidings::internal::drill;
 use tidings::store::{MemoryStore, Request, Retention};
 use tidings::wire::{Frame, Publication, SubscribePaced};
 use tidings::{Now, RealmId, RunId, Station, StationConfig, StationLimits};
@@ -31,7 +32,7 @@ const MAX_ROUNDS: usize = 10_000;
 
 pub(crate) fn run(entry: &Value) -> Result<Value> {
     let config = &entry["config"];
-    let mut rig = Rig::start(config, MemoryStore::new(0), 0, at(0))?;
+    let mut rig = Rig::start(config, MemoryStore::new(0), 0, false, at(0))?;
     let (mut backup, mut runs, mut frames) = (MemoryStore::new(0), Vec::new(), 0);
     entry.each_step(|step| {
         let now = step.now()?;
@@ -43,16 +44,18 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
                 rig.peers.insert(step.text("connect")?.to_owned(), peer);
             }
             "from" => rig.send(step, &runs)?,
-            "backup" => backup = rig.store.clone(),
+            "backup" => backup = back_up(&rig.store, step.has("marked"))?,
             "disk_full" => rig.store.is_full = true,
             "damage" => rig.store.damage(step.int("damage")?),
             "restart" => {
-                let store = match step.text("restart")? {
+                let mut store = match step.text("restart")? {
                     "intact" => rig.store.clone(),
                     "backup" => backup.clone(),
                     other => return unknown("store", other),
                 };
-                rig = Rig::start(config, store, rig.restarts.wrapping_add(1), now)?;
+                store.is_full = rig.store.is_full;
+                let restarts = rig.restarts.wrapping_add(1);
+                rig = Rig::start(config, store, restarts, step.has("trial"), now)?;
             }
             _ => {}
         }
@@ -66,6 +69,11 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
         if config["any_answers"] == true {
             out.retain(|frame| frame["frame_type"] != "published");
         }
+        for (frame, wanted) in out.iter_mut().zip(step.list("out")?) {
+            if includes(&frame["ages"], &wanted["ages"]) == Some(true) {
+                frame["ages"] = wanted["ages"].clone();
+            }
+        }
         frames += out.len();
         step.check("out", out)
     })?;
@@ -74,6 +82,20 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
 
 pub(super) fn realm() -> RealmId {
     RealmId::of_name("io.example")
+}
+
+/// Whether one window includes another. Each is the age of its start and that of its end.
+fn includes(outer: &Value, inner: &Value) -> Option<bool> {
+    Some(outer[0].as_u64()? >= inner[0].as_u64()? && outer[1].as_u64()? <= inner[1].as_u64()?)
+}
+
+fn back_up(store: &MemoryStore, is_marked: bool) -> Result<MemoryStore> {
+    let mut copy = store.clone();
+    if is_marked {
+        let mark = copy.contents().mark_copy();
+        copy.serve(Request::Commit(mark.ok_or("the store takes no mark")?));
+    }
+    Ok(copy)
 }
 
 /// One run of the station.
@@ -86,10 +108,16 @@ struct Rig {
 }
 
 impl Rig {
-    fn start(input: &Value, store: MemoryStore, restarts: u8, now: Now) -> Result<Self> {
+    fn start(
+        input: &Value,
+        store: MemoryStore,
+        restarts: u8,
+        is_trial: bool,
+        now: Now,
+    ) -> Result<Self> {
         let mut limits = StationLimits::default();
         limits.ring_items = input.size("ring_items")?;
-        let mut config = StationConfig::new(key(3)).limits(limits);
+        let mut config = drill(StationConfig::new(key(3)).limits(limits), is_trial);
         if input.flag("keep")? {
             config = config.keep(realm(), Retention::default(), store.contents());
         }
@@ -129,6 +157,7 @@ pub(super) fn settle(
     now: Now,
 ) -> Result<BTreeMap<String, Vec<Vec<u8>>>> {
     let mut received = BTreeMap::<_, Vec<_>>::new();
+    let mut was_idle = false;
     for _ in 0..MAX_ROUNDS {
         let mut is_idle = true;
         advance(station, now)?;
@@ -146,9 +175,11 @@ pub(super) fn settle(
                 }
                 let event = store.serve(request);
                 station.handle_store(now, realm(), event);
+                was_idle = false;
             }
-            None if is_idle => return Ok(received),
-            None => {}
+            // A poll without a request may still have answered a waiting subscription.
+            None if is_idle && was_idle => return Ok(received),
+            None => was_idle = is_idle,
         }
     }
     Err("the station does not become idle".into())
@@ -186,7 +217,12 @@ fn list(bodies: &[Vec<u8>], with_progress: bool, runs: &mut Vec<RunId>) -> Resul
             Frame::Checkpoint(checkpoint) => {
                 listed["position"]["run"] = intern(runs, checkpoint.position.run).into();
             }
-            Frame::Skipped(_) => listed["from"] = Value::Null,
+            Frame::Skipped(_) => {
+                let ages = json!([listed["from"].take(), listed["to"]]);
+                if listed["reason"] == "peer_interrupted" {
+                    listed["ages"] = ages;
+                }
+            }
             Frame::Published(_) => listed["limit"] = Value::Null,
             Frame::Goodbye(_) if listed["reason"] == "draining" => listed["detail"] = Value::Null,
             _ => {}
