@@ -34,6 +34,7 @@ CONFIG = (
     ("mesh", "peer_ring_items"),
     ("credit", "ring_items"),
     ("sequences", "room"),
+    ("sequences", "ranges"),
     ("continuity", "slots"),
     ("sources", "max_publishers"),
     ("sources", "held_per_key"),

@@ -21,6 +21,8 @@ use crate::wait::Checked;
 
 /// A subscriber chooses its room, so an entry may need no more epochs of a lane than these.
 const MAX_EPOCHS: usize = 2;
+/// A program has its own room for open numbers, so an entry must have the default one.
+const DEFAULT_RANGES: u64 = 1 << 20;
 /// The cases that play the live entries, each with a word in the names of its own. `sequences`
 /// plays all others.
 const WORDS: [&str; 3] = ["epoch", "publishers", "conflict"];
@@ -63,7 +65,9 @@ fn is_playable(entry: &Value) -> bool {
     entry["config"]["position"].is_null()
         && entry["config"]["keys"].is_null()
         && entry["config"]["mode"].is_null()
+        && entry["config"]["ranges"] == DEFAULT_RANGES
         && list(&entry["steps"]).iter().all(is_soon)
+        && events(entry).all(|event| event["ttl_ms"].is_null())
         && BTreeSet::from_iter(events(entry).map(sequence)).len() <= MAX_EPOCHS
 }
 

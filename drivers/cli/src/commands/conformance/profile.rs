@@ -42,8 +42,8 @@ impl Profile {
     pub(super) fn families(self) -> Vec<&'static str> {
         let own: &[&str] = match self {
             Self::Publisher => &[],
-            Self::Subscriber => &["order", "guess", "node"],
-            Self::History => &["order", "guess", "node", "batches"],
+            Self::Subscriber => &["order", "guess", "node", "sequences"],
+            Self::History => &["order", "guess", "node", "sequences", "batches"],
             Self::Station => &["resume", "station"],
         };
         [BASE, own].concat()
