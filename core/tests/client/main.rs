@@ -20,6 +20,7 @@ mod fleet;
 mod held_bursts;
 mod idle_lanes;
 mod limits;
+mod line;
 mod long_lived;
 mod loss_reports;
 mod order;
