@@ -302,3 +302,14 @@ fn a_job_without_a_worker_is_a_dead_letter_unless_its_sender_will_resend_it() {
     site.submit(2);
     assert_eq!(site.step(4, Wanted), ["job 2 ask 1"]);
 }
+
+#[test]
+fn a_job_without_a_worker_causes_a_warning_only_if_it_matches_a_reader() {
+    let mut site = Site::new();
+    site.submit(1);
+    assert_eq!((site.count("dead_letters"), site.reports()), (1, vec![]));
+    site.connect(3, NEW);
+    site.subscribe(3, "**", false);
+    site.submit(2);
+    assert_eq!(site.reports(), ["only_readers no_worker"]);
+}
