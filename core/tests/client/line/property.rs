@@ -10,7 +10,7 @@ use super::model::{Call, Model, Reply, Seen};
 use super::{Driver, labelled};
 use crate::common::ms;
 
-/// Every deadline is a multiple of this many ms.
+/// Every wait and every limit is a multiple of this many ms.
 const TICK: u64 = 250;
 /// A `finish` with the default limit ends within this many ms, even if the station is silent.
 const LONGEST_FINISH: u64 = 3_600_000;
@@ -220,12 +220,12 @@ impl Run {
         self.model.answer(label, is_routed);
     }
 
-    /// Nothing may happen a millisecond early.
+    /// Also stops a millisecond before the tick, so that a deadline cannot come early.
     fn tick(&mut self) {
-        self.driver.move_to(self.model.now + TICK - 1);
-        self.compare();
-        self.model.now += TICK;
-        self.settle();
+        for ms in [TICK - 1, 1] {
+            self.model.now += ms;
+            self.settle();
+        }
     }
 
     /// The station answers a publication with a time to live at once, because the rules that end
