@@ -185,3 +185,33 @@ fn a_cached_copy_leaves_no_hole_in_a_sequence_that_was_evicted() {
     node.time(at(46 * MINUTE));
     assert_eq!(node.words(), ["resynced", "2", "3", "4"]);
 }
+
+/// The second fact passes an idle lane without waking it.
+#[test]
+fn latest_only_compares_a_lower_epoch_with_the_date_of_the_newest_fact() {
+    let mut node = Node::new(1, open().mode(Mode::LatestOnly));
+    node.fact(at(1000), 0, dated(EPOCH + 1, 1, 1000));
+    node.fact(at(3000), 0, dated(EPOCH + 1, 2, 3000));
+    node.fact(at(3000), 0, dated(EPOCH, 1, 2000));
+    assert_eq!(node.words(), ["1", "2"]);
+    node.fact(at(3001), 0, dated(EPOCH, 2, 3001));
+    assert_eq!(node.words(), ["restarted", "2"]);
+}
+
+/// Each station is alone, so only the client knows that there is a second path.
+#[test]
+fn a_first_fact_waits_for_an_earlier_one_from_another_station() {
+    let mut node = reader_of_history();
+    for far in &mut node.links {
+        far.read(&mut node.client, at(0));
+        far.accept(&mut node.client, at(0), 1);
+        for end in [Frame::Replayed(1), Frame::CaughtUp(1)] {
+            assert_eq!(far.frame(&mut node.client, at(0), &end), Ok(Intake::Open));
+        }
+    }
+    assert_eq!(node.words(), ["caught_up"]);
+    node.seq(at(0), 0, 6);
+    node.seq(at(100), 1, 5);
+    node.time(at(1000));
+    assert_eq!(node.words(), ["5", "6"]);
+}

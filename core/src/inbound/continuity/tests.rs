@@ -101,6 +101,45 @@ fn imported_window_uses_the_current_wall_clock() {
     }
 }
 
+/// Stations 1 and 3 are in one mesh. Station 3 ends first, with a later level than station 1.
+#[test]
+fn an_ended_carrier_lends_its_level_only_if_it_has_covered_the_backlog() {
+    for (joins_at, missing_from) in [(500, 6000), (5000, 1000)] {
+        let mut two: Machine = Continuity::new(vec![None; 2]);
+        for (millis, n) in [(0, 1), (joins_at, 3)] {
+            let plain = accepted(millis, n.into(), n, Resume::None, position(1, 0));
+            assert_eq!(two.handle_accepted(at(millis), plain), None);
+        }
+        for (link, behind_ms) in [(1, 5000), (3, 0)] {
+            let advance = two.handle_progress(at(6000), link, 0, behind_ms, None);
+            assert_eq!(advance, Some(Advance::Live));
+        }
+        assert_eq!(two.handle_ended(at(7000), 3, CloseReason::Io), None);
+        assert!(two.handle_ended(at(8000), 1, CloseReason::Io).is_some());
+        let expired = accepted(9000, 1, 1, Resume::Expired, position(2, 0));
+        let Some(ContinuityEvent::Gap { from, .. }) = two.handle_accepted(at(9000), expired) else {
+            panic!("it cannot go on");
+        };
+        assert_eq!(from, at(missing_from).wall, "{joins_at}");
+    }
+}
+
+#[test]
+fn a_station_without_a_saved_position_cannot_fail_to_resume() {
+    let mut two: Machine = Continuity::new(vec![None; 2]);
+    let plain = accepted(0, 1, 1, Resume::None, position(1, 0));
+    assert_eq!(two.handle_accepted(at(0), plain), None);
+    assert!(two.handle_ended(at(1000), 1, CloseReason::Io).is_some());
+    let unasked = accepted(2000, 3, 3, Resume::Expired, position(2, 0));
+    let lost = ContinuityEvent::Gap {
+        from: at(0).wall,
+        to: at(2000).wall,
+        reason: GapReason::Lost,
+        count: None,
+    };
+    assert_eq!(two.handle_accepted(at(2000), unasked), Some(lost));
+}
+
 /// One step of a random script.
 #[derive(Clone, Copy, Debug)]
 enum Step {

@@ -332,6 +332,22 @@ fn memory_is_flat_under_churn_and_freed_afterwards() {
     assert!((0..1000).all(|n| held_by(&dedup, signature(n)) == 0));
 }
 
+/// Otherwise a load that swings would free and allocate the same slots again and again.
+#[test]
+fn a_table_keeps_twice_as_many_slots_as_entries_when_it_shrinks() {
+    let mut dedup = HeapDedup::with_capacity(10_000, 0, &mut rng());
+    for n in 0..4000 {
+        let until = if n < 500 { 1_000_000 } else { 100 };
+        assert!(dedup.commit(now(0, 0), entry(&id(n), n, until, 0)).is_ok());
+    }
+    for _ in 0..10 {
+        dedup.sweep(now(60_000, 60_000), 4096);
+    }
+    assert_eq!(dedup.len(), 500);
+    let slots = dedup.slots.len();
+    assert!((1000..2000).contains(&slots), "{slots}");
+}
+
 #[test]
 fn buckets_split_and_merge_without_losing_an_entry() {
     let mut dedup = HeapDedup::with_capacity(100_000, 0, &mut rng());

@@ -549,3 +549,20 @@ fn held_counts_only_undelivered_facts() {
         assert_eq!(lane.held(), held);
     }
 }
+
+/// A repeat waits for as long as its first fact is behind a gap, so it would otherwise never leave.
+#[test]
+fn no_fact_of_a_forgotten_epoch_is_behind_a_gap() {
+    let mut lane = lane(Mode::Ordered);
+    assert_eq!(taken(&mut lane, 0, E1, 1), "D(e1:1)");
+    assert_eq!(taken(&mut lane, 0, E1, 3), "");
+    assert!(lane.is_behind_gap(E1, 3));
+    lane.skip_gaps();
+    assert_eq!(drain(&mut lane), "SKIP(e1:2..2) D(e1:3)");
+    for epoch in [E2, E3] {
+        taken(&mut lane, 0, epoch, 1);
+    }
+    assert!(!lane.needs(E1), "a client may evict its record");
+    lane.records.remove(E1);
+    assert!(!lane.is_behind_gap(E1, 3));
+}

@@ -226,6 +226,21 @@ fn refusals_have_a_table_of_their_own() {
 }
 
 #[test]
+fn a_lookup_borrows_a_free_slot_before_it_evicts_a_refusal() {
+    let mut all = sources(few());
+    let id = lookup(all.judge(at(0), &100, |_| true));
+    let refusal = SourceAnswer::Refuse(SourceRefusal::NotFound);
+    assert!(all.answer(at(0), id, refusal).is_some());
+    (0..8).for_each(|key| admit(&mut all, at(0), key));
+    for (key, verdict) in [(8, Some(Err(SourceRefusal::NotFound))), (9, None)] {
+        let _asked = lookup(all.judge_with(at(1), &key, true, |_| true));
+        assert_eq!(all.verdict(at(1), &100), verdict, "{key}");
+    }
+    let full = Decision::Drop(SourceDrop::VerdictsFull);
+    assert_eq!(all.judge_with(at(1), &10, true, NEVER), full);
+}
+
+#[test]
 fn memory_is_freed_after_unknown_publishers() {
     let mut rng = crate::Seed::new([1; 32]).fork("sources");
     let mut all = VerdictCache::growing(SourceLimits::default(), &mut rng).expect("valid");
