@@ -23,6 +23,7 @@
 mod beginnings;
 mod calls;
 mod counts;
+mod evictions;
 mod facts;
 mod forgery;
 mod jobs;

@@ -201,6 +201,10 @@ impl Facts {
         self.all[id.0].is_unsealed = true;
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Known> {
+        self.all.iter()
+    }
+
     /// The facts that were published, each with the moment of that.
     pub(super) fn published(&self) -> impl Iterator<Item = (Moment, &Known)> {
         self.all.iter().filter_map(|it| Some((it.published?, it)))

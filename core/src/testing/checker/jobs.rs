@@ -1,5 +1,5 @@
 //! Rule 12: a job that was accepted has reached exactly one worker's program, a refused one none,
-//! and no job two.
+//! and no job two. A reader that is no worker gets none.
 //!
 //! A *job* is an anycast that is no call. Its sender may sign it several times, so its ticket names
 //! it. As in `submissions`, the cause of a failure is a separate question. Here that is because a
@@ -81,6 +81,10 @@ fn judges(checker: &Checker) -> impl Iterator<Item = Judge<'_>> {
     })
 }
 
+fn is_watcher(reader: &Reader) -> bool {
+    (reader.request.as_ref()).is_some_and(|it| it.worker.is_none())
+}
+
 /// Judges one job.
 struct Judge<'a> {
     checker: &'a Checker,
@@ -100,6 +104,13 @@ impl Judge<'_> {
                 let at = if one.date < other.date { other } else { one };
                 let (first, second) = (name(first), name(second));
                 (*at, format!("has reached {first}, and also {second}"))
+            }
+            ([(at, taker)], _) if is_watcher(taker) => {
+                let taker = name(taker);
+                (
+                    *at,
+                    format!("has reached a reader on {taker} that is no worker"),
+                )
             }
             ([(_, taker)], Some((at, Outcome::Refused(reason)))) => {
                 let taker = name(taker);
