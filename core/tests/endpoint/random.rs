@@ -28,7 +28,8 @@ const DEFAULT_SEEDS: u64 = 10;
 
 #[test]
 fn random_runs_keep_the_promise() {
-    all_pass(wide::draw, crate::seeds(SEEDS_VARIABLE, DEFAULT_SEEDS));
+    let draw = |seed| wide::add_watchers(seed, wide::draw(seed));
+    all_pass(draw, crate::seeds(SEEDS_VARIABLE, DEFAULT_SEEDS));
 }
 
 #[test]
@@ -41,7 +42,10 @@ fn random_runs_of_rare_situations_keep_the_promise() {
 
 #[test]
 fn random_runs_of_jobs_keep_the_promise() {
-    all_pass(jobs::draw, crate::seeds(SEEDS_VARIABLE, DEFAULT_SEEDS));
+    all_pass(
+        jobs::draw_with_watchers,
+        crate::seeds(SEEDS_VARIABLE, DEFAULT_SEEDS),
+    );
 }
 
 #[test]

@@ -110,8 +110,11 @@ impl<'a> Application<'a> {
     }
 
     fn start_reader(&mut self, bed: &mut Testbed, filter: &'static str) {
-        let mut request = Subscribe::new(realm(), filter, self.sources.clone()).worker();
+        let mut request = Subscribe::new(realm(), filter, self.sources.clone());
         request = request.mode(self.role.mode);
+        if !self.role.is_watcher {
+            request = request.worker();
+        }
         if self.role.commits != Commits::Never {
             request = request.committing();
         }

@@ -12,6 +12,19 @@ const DELAYS_MS: [u64; 4] = [0, 20, 70, 110];
 /// Around the times for which an offer stays open, and a sender waits for a worker to return.
 const ABSENCES_S: [u64; 6] = [0, 1, 2, 4, 7, 14];
 
+/// Like `draw`, with readers that must get no job. The second node stays a worker.
+pub(super) fn draw_with_watchers(seed: u64) -> Plan {
+    let (mut plan, dice) = (draw(seed), &mut Dice::new(seed, "watchers"));
+    for (node, role) in plan.roles.iter_mut().enumerate() {
+        role.is_watcher = match node {
+            1 => false,
+            2 => dice.one_in(4),
+            _ => !dice.one_in(4),
+        };
+    }
+    plan
+}
+
 pub(super) fn draw(seed: u64) -> Plan {
     let (mut plan, dice) = (wide::draw(seed), &mut Dice::new(seed, "jobs"));
     plan.steps.clear();

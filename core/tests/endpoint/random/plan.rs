@@ -44,6 +44,8 @@ pub(super) struct Stations {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Role {
     pub(super) reads: Option<&'static str>,
+    /// Whether its reader takes no jobs. Otherwise that is a worker.
+    pub(super) is_watcher: bool,
     pub(super) views: Option<&'static str>,
     pub(super) wants: Wants,
     pub(super) commits: Commits,

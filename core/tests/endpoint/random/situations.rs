@@ -26,6 +26,7 @@ pub(super) fn draw(seed: u64) -> Plan {
     let mut roles = vec![Role::default(); MEMBERS + 1];
     roles[READER] = Role {
         reads: Some(FILTERS[0]),
+        is_watcher: true,
         wants: dice.choose(&[Wants::Invited, Wants::Members]),
         commits: dice.choose(&[Commits::EachFact, Commits::Never]),
         only_station: Some(stations - 1),

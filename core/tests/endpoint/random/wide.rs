@@ -53,6 +53,15 @@ pub(super) fn draw(seed: u64) -> Plan {
     plan
 }
 
+/// Makes most readers watchers, as they are by default. Without this, every reader is a worker.
+pub(super) fn add_watchers(seed: u64, mut plan: Plan) -> Plan {
+    let dice = &mut Dice::new(seed, "watchers");
+    for role in &mut plan.roles {
+        role.is_watcher = !dice.one_in(3);
+    }
+    plan
+}
+
 /// Lets a service hold some requests through a fault, before it answers them or finishes.
 fn draw_open_calls(dice: &mut Dice, plan: &mut Plan) {
     let (nodes, node) = (plan.roles.len(), dice.below(plan.roles.len()));

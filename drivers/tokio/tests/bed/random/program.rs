@@ -118,10 +118,10 @@ impl Program {
         filter: &'static str,
         mut switches: watch::Receiver<Switches>,
     ) {
-        let (mut read, commits) = (
-            node.read(filter, self.sources.clone()).worker(),
-            self.role.commits,
-        );
+        let (mut read, commits) = (node.read(filter, self.sources.clone()), self.role.commits);
+        if !self.role.is_watcher {
+            read = read.worker();
+        }
         if self.role.replays {
             read = read.since(Start::Oldest);
         }
