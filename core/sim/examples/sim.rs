@@ -38,7 +38,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use tidings_sim::{Broken, Habit, Options, Outcomes, Tally, drawn, run, shrink};
+use tidings_sim::{Broken, Habit, Options, Outcomes, Settings, Tally, drawn, run, shrink};
 
 #[derive(Clone, Debug)]
 struct Args {
@@ -205,6 +205,8 @@ fn check_seed(seed: u64, args: &Args) -> Outcomes {
     if args.habits {
         let again = run(seed, &options);
         let mut other = options.clone();
+        // With the defaults, the size of a read can move a `caught_up` or add a `received`.
+        other.settings = Some(Settings::SendOnce);
         other.without_credit = true;
         let promptly = run(seed, &other);
         other.habit = lazily(seed);

@@ -261,6 +261,7 @@ impl Run {
                     topic: wanted.topic,
                     one: wanted.one,
                     payload_bytes,
+                    ttl: wanted.ttl,
                     at,
                     ticket,
                     fact: None,

@@ -24,7 +24,7 @@ pub use self::outage::Outage;
 use self::outage::Weather;
 pub use self::workload::{Burst, Workload};
 use super::hash::Hash;
-use super::{Broken, Deployment, Habit, Options, Outcomes, Tally};
+use super::{Broken, Deployment, Habit, Options, Outcomes, Settings, Tally};
 use crate::foreign::with_defaults;
 use tidings::link::PROBE_EVERY;
 use tidings::{Duration, Instant, Seed, StationLimits};
@@ -126,6 +126,7 @@ impl World {
     /// Starts the station and the distributor, and then all members at the same instant.
     fn new(work: &Workload, seed: u64, options: &Options) -> Self {
         let mut site = Deployment::new(seed as u8, options.real_keys);
+        site.settings = Settings::draw(seed, options);
         if let Habit::Small { cut, .. } = options.habit {
             site.net.cut_reads(cut);
         }

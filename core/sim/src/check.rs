@@ -9,6 +9,7 @@ mod jobs;
 mod ledger;
 mod notice_cause;
 mod order;
+mod resending;
 mod resources;
 mod unopened;
 mod unsubscribe_race;

@@ -4,11 +4,10 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use tidings::crypto::{Profile, SecretKey, Signer};
-use tidings::internal::sim::set_max_retry_wait;
 use tidings::record::{Record, RecordDraft, Statement, key_id};
-use tidings::{ClientConfig, Duration, KeyId, NodeId, RealmId, Sources, StationConfig};
+use tidings::{ClientConfig, KeyId, NodeId, RealmId, Sources, StationConfig};
 
-use super::{FAKE_PROFILE, START, fake_signer};
+use super::{FAKE_PROFILE, START, Settings, fake_signer};
 
 #[derive(Debug)]
 pub(super) struct Keys {
@@ -78,10 +77,10 @@ impl Keys {
         }
     }
 
-    pub(super) fn client_config(&self, key: usize) -> ClientConfig {
+    pub(super) fn client_config(&self, key: usize, settings: Settings) -> ClientConfig {
         match self.real {
-            true => base_config(real(key as u8)),
-            false => base_config(fake_signer(key as u64)),
+            true => settings.client_config(real(key as u8)),
+            false => settings.client_config(fake_signer(key as u64)),
         }
     }
 
@@ -113,16 +112,4 @@ impl Keys {
         let chosen = chosen.filter(|(key, _)| bits & (1 << key) != 0);
         Sources::Nodes(chosen.map(|(_, id)| *id).collect())
     }
-}
-
-/// The settings from which every plan starts, and on which the meaning of a seed depends. The
-/// client sends each publication once, waits 250 ms for order, and backs off for up to 30 s. It
-/// may publish in the clear beside its group.
-pub(super) fn base_config(signer: impl Signer + 'static) -> ClientConfig {
-    let mut config = ClientConfig::new(signer);
-    set_max_retry_wait(&mut config, Duration::MAX);
-    config
-        .resend_for(Duration::ZERO)
-        .order_timeout(Duration::from_millis(250))
-        .unsealed("**")
 }

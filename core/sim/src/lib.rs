@@ -53,6 +53,7 @@ mod run;
 mod run_trace;
 mod sabotage;
 mod scripted;
+mod settings;
 mod shrink;
 mod small_limits;
 mod spawn;
@@ -72,6 +73,7 @@ pub use self::plan::Fault;
 pub use self::report::{Broken, Outcomes, Tally};
 pub use self::sabotage::Sabotage;
 pub use self::scripted::{FrameKind, Script, ScriptedStation};
+pub use self::settings::Settings;
 pub use self::shrink::{Shrunk, shrink};
 pub use tidings::internal::fakes::{ExternalLog, LogDriver, START, entropy};
 pub use tidings::internal::fakes::{FAKE_PROFILE, fake_signer};
@@ -94,6 +96,9 @@ pub struct Options {
     pub real_keys: bool,
     /// Indices of the acts to omit, in ascending order.
     pub without: Vec<usize>,
+    /// The settings of the clients and the readers. With `None`, the seed draws them. A test that
+    /// keeps a seed for a certain case states them.
+    pub settings: Option<Settings>,
     /// Whether the seed generates a mesh of stations.
     pub mesh: bool,
     /// Whether most hosts use batch signatures. The others behave like peers without the
@@ -208,7 +213,7 @@ pub fn run(seed: u64, options: &Options) -> Outcomes {
     }
 }
 
-/// A fingerprint of the scenario that `seed` generates.
+/// A fingerprint of the scenario that `seed` generates, apart from its [`Settings`].
 ///
 /// A regression test stores it to detect that its seed now generates a different scenario. It
 /// hashes the scenario's `Debug` form, so renaming a type or a field changes it too.

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use self::check::{Checker, Sent};
 pub use self::deployment::Deployment;
 use super::hash::Hash;
-use super::{FrameKind, Habit, Options, Outcomes, Script};
+use super::{FrameKind, Habit, Options, Outcomes, Script, Settings};
 use tidings::code::PublishRefusal;
 use tidings::record::{Record, Statement};
 use tidings::{
@@ -100,7 +100,10 @@ struct World {
 /// Runs one seed.
 pub(super) fn run(seed: u64, options: &Options) -> Outcomes {
     let mut rng = Seed::new([0; 32]).fork(&format!("membership {seed}"));
-    let (mut world, mut lines) = (World::new(&mut rng, options), Vec::new());
+    let (mut world, mut lines) = (
+        World::new(&mut rng, Settings::draw(seed, options), options),
+        Vec::new(),
+    );
     for round in 0..ROUNDS {
         if let Some(act) = Act::draw(&mut rng).filter(|_| !options.omits(round)) {
             lines.extend(
@@ -131,8 +134,9 @@ pub(super) fn run(seed: u64, options: &Options) -> Outcomes {
 }
 
 impl World {
-    fn new(rng: &mut Rng, options: &Options) -> Self {
+    fn new(rng: &mut Rng, settings: Settings, options: &Options) -> Self {
         let mut site = Deployment::new(rng.next_u64() as u8, options.real_keys);
+        site.settings = settings;
         if let Habit::Small { cut, .. } = options.habit {
             site.net.cut_reads(cut);
         }
@@ -179,6 +183,7 @@ impl World {
             _ => site.admit(key),
         };
         let group = site.join(key, SEALED);
+        // The checker allows a fact one rotation, but a reader that pauses can hold it longer.
         let request = |topic| {
             Subscribe::new(Deployment::realm(), topic, Sources::Members).on_full(OnFull::Lag)
         };

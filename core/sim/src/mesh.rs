@@ -7,12 +7,14 @@ mod disruptions;
 mod draw;
 
 use tidings::Instant;
+use tidings::internal::sim::ORDER_TIMEOUT;
 
 use self::check::Checker;
 use self::disruptions::Disruptions;
 use super::world::World;
+use super::world::history::History;
 use super::world::scenario::{Op, Scenario};
-use super::{Options, Outcomes, Tally};
+use super::{Options, Outcomes, Settings, Tally};
 
 /// The seconds within which all links must return after the last fault.
 const RECOVERY_SECS: u64 = 150;
@@ -28,7 +30,8 @@ pub(super) fn run(seed: u64, options: &Options) -> Outcomes {
     if options.batches {
         scenario.add_batches();
     }
-    scenario.draw_workers(options.without_jobs);
+    let settings = Settings::draw(seed, options);
+    scenario.draw_workers(settings, options.without_jobs);
     let scenario = &scenario;
     let mut world = World::new(scenario, options, Tally::of_mesh_run(options.backbone));
     (0..scenario.host(scenario.publishers)).for_each(|host| world.start(host));
@@ -41,10 +44,16 @@ pub(super) fn run(seed: u64, options: &Options) -> Outcomes {
         }
     }
     let disruptions = &Disruptions::of(&world.history.ops);
+    if settings.resends() {
+        // A job waits for a worker to return, and a fact for the ones before it.
+        world.wait_for(History::is_settled);
+        world.wait(ORDER_TIMEOUT.as_secs());
+    }
     world.wait(final_wait(scenario, disruptions));
     world.finish(true, |history, found| {
         let checker = Checker {
             scenario,
+            settings,
             history,
             disruptions,
         };

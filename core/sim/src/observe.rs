@@ -277,8 +277,9 @@ impl Run {
             .mode(wanted.mode)
             .on_full(wanted.on_full)
             .queue_capacity(wanted.capacity);
-        let is_worker = self.has_jobs_for(wanted.filter);
-        let request = if is_worker { request.worker() } else { request };
+        let is_worker =
+            self.has_jobs_for(wanted.filter) && !self.settings.is_watcher(self.plan.seed, slot);
+        let request = self.net.saboteur.with_role(request, is_worker);
         let request = match self.nodes[node].group {
             Some(group) if GroupKeys::covers(filter) => request.group(group),
             _ => request,
@@ -295,6 +296,7 @@ impl Run {
             false => self.oracle.upstream_for(client_run, wanted.filter),
         };
         self.oracle.upstreams[upstream].after = after.map(|of| self.subs[of.sub].upstream);
+        self.oracle.upstreams[upstream].is_worker = is_worker;
         let index = self.subs.len();
         self.by_stream.insert((host, id), index);
         self.slots[slot] = Some(index);

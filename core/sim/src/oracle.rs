@@ -20,7 +20,7 @@ use alloc::vec::Vec;
 use tidings::code::{CloseReason, OutcomeCode, PublishRefusal, SubscribeRefusal};
 use tidings::internal::sim::is_fresh;
 use tidings::wire::{Pace, ResumeOutcome};
-use tidings::{Instant, LinkError, Now, OnFull, Outcome, SubscriptionId, Ticket, WallMs};
+use tidings::{Duration, Instant, LinkError, Now, OnFull, Outcome, SubscriptionId, Ticket, WallMs};
 
 use super::connection::{CLIENT, STATION};
 use super::frame_log::{Fact, FrameSummary};
@@ -38,6 +38,7 @@ pub(super) struct PublicationRecord {
     pub(super) topic: u8,
     pub(super) one: bool,
     pub(super) payload_bytes: u64,
+    pub(super) ttl: Option<Duration>,
     pub(super) at: Instant,
     pub(super) ticket: Ticket,
     /// The wire fields, once the publication was written to a link.
@@ -93,6 +94,8 @@ pub(super) struct Upstream {
     scope: Option<SubscriptionId>,
     /// Whether that stream pauses.
     pauses: bool,
+    /// Whether that stream takes jobs.
+    pub(super) is_worker: bool,
     pub(super) filter: u8,
     pub(super) ended: Option<Instant>,
     /// The held subscriptions that the client counts as carriers.
@@ -132,6 +135,9 @@ enum Expected {
 /// A `published` frame that a client received.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StationAnswer {
+    /// When the station took up this attempt.
+    pub(super) asked_at: Instant,
+    pub(super) at: Instant,
     pub(super) run: usize,
     pub(super) number: u32,
     pub(super) outcome: OutcomeCode,
@@ -148,7 +154,9 @@ struct ConnectionRecord {
     established: Instant,
     ended: [bool; 2],
     asked: BTreeMap<u64, usize>,
-    published: BTreeMap<u64, (u32, Expected)>,
+    published: BTreeMap<u64, (u32, Expected, Instant)>,
+    /// The refusal that a fence may repeat, by topic and epoch.
+    fences: BTreeMap<(u8, u64), PublishRefusal>,
 }
 
 /// The record of a run.
@@ -228,6 +236,7 @@ impl Oracle {
             inbox,
             scope: None,
             pauses: false,
+            is_worker: false,
             filter,
             ended: None,
             carriers: Vec::new(),
@@ -474,7 +483,7 @@ impl Oracle {
                 let expected = self.publish(now, wall, self.lines[conn].run, fact, refused);
                 self.lines[conn]
                     .published
-                    .insert(id, (fact.number, expected));
+                    .insert(id, (fact.number, expected, now));
             }
             FrameSummary::Subscribe { id, .. } => {
                 if let Some(hold) = self.lines[conn].asked.get(&id).copied() {
@@ -542,12 +551,12 @@ impl Oracle {
                 ..
             } => {
                 self.client_runs[client_run].answered_at.push(now);
-                self.answered(conn, id, outcome, reason);
+                self.answered(now, conn, id, outcome, reason);
             }
             FrameSummary::SignSingly { id } => {
                 self.client_runs[client_run].answered_at.push(now);
                 self.turned_back += 1;
-                let counted = matches!(line.published.get(&id), Some((_, Expected::AtLimit)));
+                let counted = matches!(line.published.get(&id), Some((_, Expected::AtLimit, _)));
                 self.refused_at_limit -= u64::from(counted);
             }
             FrameSummary::Forged => self.forged += 1,
@@ -615,20 +624,25 @@ impl Oracle {
 
     fn answered(
         &mut self,
+        at: Instant,
         conn: usize,
         id: u64,
         outcome: OutcomeCode,
         reason: Option<PublishRefusal>,
     ) {
-        let Some((number, expected)) = self.lines[conn].published.get(&id).copied() else {
+        let Some((number, expected, asked_at)) = self.lines[conn].published.get(&id).copied()
+        else {
             return;
         };
         self.answers.push(StationAnswer {
+            asked_at,
+            at,
             run: self.lines[conn].run,
             number,
             outcome,
             reason,
         });
+        let is_fenced = self.track_fence(conn, number, reason);
         // A station admits a job first, and answers when it has found a worker or has given up.
         let run = &self.runs[self.lines[conn].run];
         let was_held = run.has_jobs
@@ -653,7 +667,7 @@ impl Oracle {
             }
             Some(
                 PublishRefusal::DedupFull | PublishRefusal::TopicsFull | PublishRefusal::QueueFull,
-            ) => expected == Expected::AtLimit,
+            ) => expected == Expected::AtLimit || is_fenced && expected != Expected::Admitted,
             Some(_) => false,
         };
         if !right {
@@ -661,6 +675,27 @@ impl Oracle {
                 alloc::format!("publication {number} was answered {reason:?}, not {expected:?}");
             self.broken.push(told);
         }
+    }
+
+    /// Returns whether an answer repeats the refusal of the publication before it. A *fence* does
+    /// that on the link of a resending client, whatever the dates (WIRE.md section 9.9).
+    fn track_fence(&mut self, conn: usize, number: u32, reason: Option<PublishRefusal>) -> bool {
+        let (made, fences) = (
+            &self.publications[number as usize],
+            &mut self.lines[conn].fences,
+        );
+        let Some(fact) = made.fact.filter(|_| !made.one) else {
+            return false;
+        };
+        let sequence = (made.topic, fact.epoch);
+        let Some(reason) = reason else {
+            fences.remove(&sequence);
+            return false;
+        };
+        let mut of_topic = fences.range((made.topic, 0)..=sequence);
+        let is_repeated = of_topic.any(|(_, earlier)| *earlier == reason);
+        fences.insert(sequence, reason);
+        is_repeated
     }
 
     /// Extends a resumed subscription back to the position that its client had reached.

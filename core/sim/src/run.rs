@@ -11,11 +11,11 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use tidings::Notice;
+use tidings::internal::endpoint::RESEND_FOR;
 use tidings::{
     Delivery, Duration, Instant, LinkState, NodeId, OnFull, PublisherId, SubscriptionId,
 };
 
-use super::Options;
 use super::clock_skew::ClockSkew;
 use super::commit::Commit;
 use super::credit_audit::CreditAudit;
@@ -25,13 +25,14 @@ use super::hash::Hash;
 use super::keys::Keys;
 use super::link_progress::LinkProgress;
 use super::lookups::Lookups;
-use super::net::{Kind, Net};
+use super::net::{Host, Kind, Net};
 use super::offer_audit::OfferAudit;
 use super::oracle::Oracle;
 use super::plan::{Fault, Op, Plan, SubscriptionPlan};
 use super::report::Tally;
 use super::small_limits::SmallLimits;
 use super::trace::{Name, Trace};
+use super::{Options, Settings};
 
 /// An item read from a stream.
 #[derive(Clone, Debug)]
@@ -130,6 +131,7 @@ pub(super) struct Run {
     pub(super) extra: ExtraFaults,
     pub(super) small_limits: Option<SmallLimits>,
     pub(super) options: Options,
+    pub(super) settings: Settings,
     pub(super) keys: Keys,
     pub(super) net: Net,
     pub(super) oracle: Oracle,
@@ -186,6 +188,8 @@ impl Run {
         let small_limits = SmallLimits::draw(&plan);
         plan.acts
             .extend(small_limits.iter().flat_map(|small| &small.acts));
+        let settings = Settings::draw(plan.seed, &options);
+        settings.adapt(&mut plan);
         net.lookups.name(&keys, plan.nodes.len());
         let mut run = Self {
             oracle: Oracle::default(),
@@ -216,6 +220,7 @@ impl Run {
             steps: 0,
             keys,
             options,
+            settings,
             plan,
         };
         run.populate();
@@ -279,6 +284,7 @@ impl Run {
         }
         self.resting = true;
         self.run_until(self.net.true_time().saturating_add(second * 3));
+        self.wait_for_resending();
         // A tiny queue takes a round trip for each fact, and a notice can follow 10 s later.
         let mut arrived = None;
         while self.is_running() && arrived.replace(self.count_arrivals()) != arrived {
@@ -290,6 +296,22 @@ impl Run {
         }
         self.finish();
         self.inspect(true);
+    }
+
+    /// Waits until no client resends. The rule `tickets` reports one that never stops.
+    fn wait_for_resending(&mut self) {
+        let patience = self.net.true_time().saturating_add(2 * RESEND_FOR);
+        let is_resending = |host: &Host| match &host.kind {
+            Some(Kind::Client(client)) => client.status().unsettled > 0,
+            _ => false,
+        };
+        while self.settings.resends()
+            && self.is_running()
+            && self.net.true_time() < patience
+            && self.net.hosts.iter().any(is_resending)
+        {
+            self.run_until(self.net.true_time().saturating_add(Duration::from_secs(5)));
+        }
     }
 
     /// Whether a client holds facts for a lookup. A full table of verdicts can delay one for long.

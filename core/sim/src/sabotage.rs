@@ -13,7 +13,7 @@ use tidings::code::SourceRefusal;
 use tidings::inbound::verdicts::SourceAnswer;
 use tidings::keyring::ACCEPT_MS;
 use tidings::wire::SKEW_MS;
-use tidings::{Item, Notice, SequenceId};
+use tidings::{ClientConfig, Duration, Item, Notice, SequenceId, Subscribe};
 use tidings::{MemoryReport, WallMs};
 
 use super::commit::Commit;
@@ -75,6 +75,10 @@ pub enum Sabotage {
     Overdraw,
     /// A worker takes a job, and does not deliver it.
     DropJob,
+    /// A watcher subscribes as a worker.
+    WatcherWorks,
+    /// A client stops resending after a second.
+    GiveUpEarly,
 }
 
 impl Sabotage {
@@ -106,6 +110,8 @@ impl Sabotage {
         Self::DropTwice,
         Self::Overdraw,
         Self::DropJob,
+        Self::WatcherWorks,
+        Self::GiveUpEarly,
     ];
 }
 
@@ -141,6 +147,22 @@ impl Saboteur {
         }
         self.seen += 1;
         self.seen == ONCE_AT
+    }
+
+    /// Returns the settings with which a client starts.
+    pub(super) fn client_config(&self, config: ClientConfig) -> ClientConfig {
+        match self.is(Sabotage::GiveUpEarly) {
+            true => config.resend_for(Duration::from_secs(1)),
+            false => config,
+        }
+    }
+
+    /// Returns the request of a worker or a watcher.
+    pub(super) fn with_role(&self, request: Subscribe, is_worker: bool) -> Subscribe {
+        match is_worker || self.is(Sabotage::WatcherWorks) {
+            true => request.worker(),
+            false => request,
+        }
     }
 
     /// Returns the items that the reader receives instead of `item`.

@@ -167,7 +167,9 @@ impl Run {
     pub(super) fn client_config(&self, node: usize) -> ClientConfig {
         let state = &self.nodes[node];
         let plan = &self.plan.nodes[state.plan];
-        let mut config = self.keys.client_config(usize::from(plan.key));
+        let mut config = self
+            .keys
+            .client_config(usize::from(plan.key), self.settings);
         for station in &plan.stations {
             config = config.station(Some(self.keys.station_id(*station)));
         }
@@ -187,7 +189,7 @@ impl Run {
     }
 
     pub(super) fn start_node(&mut self, node: usize) {
-        let config = self.client_config(node);
+        let config = self.net.saboteur.client_config(self.client_config(node));
         let now = self.net.true_time();
         let state = &mut self.nodes[node];
         if state.up {

@@ -43,7 +43,7 @@ use super::findings::Findings;
 use super::keys::Keys;
 use super::net::{Kind, Liar, Net, Observation};
 use super::offer_audit::OfferAudit;
-use super::{Fault, Options, Outcomes, Tally};
+use super::{Fault, Options, Outcomes, Settings, Tally};
 
 /// The longest wait of [`World::wait_for`], in seconds.
 const PATIENCE_SECS: u64 = 300;
@@ -51,6 +51,7 @@ const PATIENCE_SECS: u64 = 300;
 pub(super) struct World<'a> {
     scenario: &'a Scenario,
     options: &'a Options,
+    settings: Settings,
     keys: Keys,
     net: Net,
     stores: Stores,
@@ -75,6 +76,7 @@ impl<'a> World<'a> {
         let mut world = Self {
             scenario,
             options,
+            settings: Settings::draw(scenario.seed, options),
             net: Net::observed(scenario.seed, &scenario.topics, keys.profile(), options),
             stores: Stores::new(scenario),
             restarts: 0,
@@ -165,7 +167,9 @@ impl<'a> World<'a> {
 
     fn client_config(&self, node: usize) -> ClientConfig {
         let plan = &self.scenario.nodes[node];
-        let config = self.keys.client_config(self.processes.key_of(node));
+        let config = self
+            .keys
+            .client_config(self.processes.key_of(node), self.settings);
         let mut config = config.limits(self.scenario.client_limits.clone());
         for station in &plan.stations {
             config = config.station(Some(self.keys.station_id(*station)));

@@ -14,6 +14,8 @@ use crate::{
 
 /// The longest wait of a client before it dials again.
 pub const MAX_RETRY_WAIT: Duration = crate::client::config::MAX_RETRY_WAIT;
+/// The default of [`ClientConfig::order_timeout`].
+pub const ORDER_TIMEOUT: Duration = crate::client::config::ORDER_TIMEOUT;
 /// The time between a failed lookup of a publisher and its repetition.
 pub const RETRY_AFTER: Duration = crate::rules::patience::RETRY_AFTER;
 /// The most unreported ranges of a lane that fit into the key `untold` of a position.

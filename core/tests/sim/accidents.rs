@@ -2,7 +2,7 @@
 
 use tidings_sim::{Options, Sabotage};
 
-use crate::case::{ALL, passes_through};
+use crate::case::{ALL, passes_through, sending_once};
 use crate::caught_with;
 
 fn accidents() -> Options {
@@ -36,6 +36,6 @@ fn a_resumed_reader_is_told_of_facts_from_a_start_under_a_clock_that_was_behind(
             "q0 resumed",
             "q0 gap expired",
         ];
-        passes_through(accidents(), seed, ALL, &steps);
+        passes_through(sending_once(accidents()), seed, ALL, &steps);
     }
 }

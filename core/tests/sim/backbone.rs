@@ -2,7 +2,7 @@
 
 use tidings_sim::{Habit, Options, Sabotage, Tally, run};
 
-use crate::case::{ALL, passes_through};
+use crate::case::{ALL, passes_through, sending_once};
 use crate::caught_with;
 
 fn backbone(sabotage: Option<Sabotage>) -> Options {
@@ -45,10 +45,10 @@ fn each_rule_detects_its_bug() {
 #[test]
 fn trace_is_independent_of_read_sizes_and_tracing() {
     for seed in 0..10 {
-        let mut other = backbone(None);
+        let mut other = sending_once(backbone(None));
         other.habit = Habit::Small { cut: 23, every: 1 };
         other.trace = true;
-        let plain = run(seed, &backbone(None));
+        let plain = run(seed, &sending_once(backbone(None)));
         assert_eq!(run(seed, &other).trace, plain.trace, "seed {seed}");
     }
 }
@@ -67,7 +67,7 @@ fn a_failed_resume_is_a_gap_while_an_unaware_station_carries() {
             "q0 gap expired",
             &noticed,
         ];
-        passes_through(backbone(None), seed, ALL, &steps);
+        passes_through(sending_once(backbone(None)), seed, ALL, &steps);
     }
 }
 
@@ -83,7 +83,7 @@ fn a_replay_from_a_reused_offset_does_not_cover_for_an_unaware_station() {
         "n0 < s1 subscribed * Expired",
         "q1 gap expired",
     ];
-    passes_through(backbone(None), 198, ALL, &steps);
+    passes_through(sending_once(backbone(None)), 198, ALL, &steps);
 }
 
 #[test]
@@ -97,5 +97,10 @@ fn a_station_that_ends_before_its_first_progress_may_have_been_stalled() {
         "n0 link to s0 is down",
         "q0 gap expired from 2.769 ",
     ];
-    passes_through(backbone(None), 11_082, &[0, 2, 4, 5, 7], &steps);
+    passes_through(
+        sending_once(backbone(None)),
+        11_082,
+        &[0, 2, 4, 5, 7],
+        &steps,
+    );
 }

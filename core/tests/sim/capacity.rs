@@ -3,6 +3,8 @@
 use tidings::Duration;
 use tidings_sim::{Burst, Options, Outage, Workload, run};
 
+use crate::case::sending_once;
+
 /// The longest payload that fits a frame of 1 MiB, rounded down.
 const LARGEST: u64 = 1_047_000;
 /// With the first, a writer blocks. The second takes any frame at once.
@@ -25,7 +27,7 @@ fn crowd(members: u32, call_ms: u64) -> Workload {
 
 #[track_caller]
 fn ends(work: &Workload) {
-    let broken = work.run(0, &Options::default()).broken;
+    let broken = work.run(0, &sending_once(Options::default())).broken;
     assert!(broken.is_empty(), "{work:?}: {broken:?}");
 }
 
@@ -37,40 +39,44 @@ fn ends_with_any_send_buffer(mut work: Workload) {
     }
 }
 
-fn passes(seeds: impl IntoIterator<Item = u64>) {
+fn capacity() -> Options {
     let mut options = Options::default();
     options.capacity = true;
+    options
+}
+
+fn passes(options: &Options, seeds: impl IntoIterator<Item = u64>) {
     for seed in seeds {
-        let broken = run(seed, &options).broken;
+        let broken = run(seed, options).broken;
         assert!(broken.is_empty(), "seed {seed}: {broken:?}");
     }
 }
 
 #[test]
 fn first_seeds_pass() {
-    passes(0..4);
+    passes(&capacity(), 0..4);
 }
 
 #[test]
 fn seeds_that_have_found_a_fault_pass() {
-    passes([124, 206]);
+    passes(&sending_once(capacity()), [124, 206]);
 }
 
 #[test]
 fn a_blocked_write_lasts_while_its_reports_queue_behind_a_backlog() {
-    passes([362, 401]);
+    passes(&sending_once(capacity()), [362, 401]);
 }
 
 #[test]
 fn short_outages_do_not_add_up_while_probes_queue_behind_a_backlog() {
-    passes([405]);
+    passes(&sending_once(capacity()), [405]);
 }
 
 #[test]
 fn a_link_below_the_lowest_rate_breaks_the_rules() {
     let mut work = link(1000, 100);
     work.from_device = vec![Burst::photo(250_000)];
-    let broken = work.run(0, &Options::default()).broken;
+    let broken = work.run(0, &sending_once(Options::default())).broken;
     let rules: Vec<_> = broken.iter().map(|broken| broken.rule).collect();
     assert!(
         rules.contains(&"ends") && rules.contains(&"one connection"),

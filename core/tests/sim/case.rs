@@ -1,9 +1,15 @@
 //! Checks that a seed passes, and that it still reaches the case for which a test keeps it.
 
-use tidings_sim::{Options, run};
+use tidings_sim::{Options, Settings, run};
 
 /// Selects every act of a seed.
 pub(crate) const ALL: &[usize] = &[];
+
+/// Fixes the settings under which the seeds of most tests reach their cases.
+pub(crate) fn sending_once(mut options: Options) -> Options {
+    options.settings = Some(Settings::SendOnce);
+    options
+}
 
 /// Asserts that a seed passes, both whole and reduced to `acts`, and that the trace of the reduced
 /// run has these steps in this order.

@@ -2,7 +2,7 @@
 
 use tidings_sim::{Options, Sabotage};
 
-use crate::case::{ALL, passes_through};
+use crate::case::{ALL, passes_through, sending_once};
 use crate::caught_with;
 
 fn kept() -> Options {
@@ -39,7 +39,7 @@ fn a_skipped_fact_arrives_after_a_restart_of_the_reader() {
         "- StartReader(0)",
         "q0 #40 (seq 10) late",
     ];
-    passes_through(kept(), 1686, ALL, &steps);
+    passes_through(sending_once(kept()), 1686, ALL, &steps);
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn a_station_that_replays_from_the_level_covers_for_a_lost_one() {
         "- Pass(18000s",
         "!q0 gap",
     ];
-    passes_through(kept(), 193, &[0, 19, 20], &steps);
+    passes_through(sending_once(kept()), 193, &[0, 19, 20], &steps);
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn a_second_stations_start_is_not_added_to_earlier_checkpoints() {
         "n1 < s0 subscribed 1 at 0, None",
         "q0 #5 ",
     ];
-    passes_through(kept(), 7873, &[4, 6, 7, 12, 13, 15], &steps);
+    passes_through(sending_once(kept()), 7873, &[4, 6, 7, 12, 13, 15], &steps);
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn a_replay_continues_after_another_station_has_finished() {
         "n1 < s0 caught_up",
         "q0 caught_up",
     ];
-    passes_through(kept(), 7027, ALL, &steps);
+    passes_through(sending_once(kept()), 7027, ALL, &steps);
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_reader_of_last_values_has_a_position_once_it_has_caught_up() {
         "- KillReader(1)",
         "n3 < s0 subscribed * Resumed",
     ];
-    passes_through(kept(), 7859, &[1, 5, 9, 10, 11, 12], &steps);
+    passes_through(sending_once(kept()), 7859, &[1, 5, 9, 10, 11, 12], &steps);
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn what_a_peer_removed_before_the_first_request_is_a_hole() {
         "s1 < s0 skipped * expired",
         "q0 gap peer_interrupted",
     ];
-    passes_through(kept(), 11003, &[0, 1, 3, 5], &steps);
+    passes_through(sending_once(kept()), 11003, &[0, 1, 3, 5], &steps);
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn stations_that_all_skip_before_the_clocks_origin_give_a_gap() {
         "n3 < s2 skipped * expired",
         "q1 gap expired from -",
     ];
-    passes_through(kept(), 11075, &[1, 11, 13, 14, 17], &steps);
+    passes_through(sending_once(kept()), 11075, &[1, 11, 13, 14, 17], &steps);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn a_peers_expired_backlog_replaces_a_last_value() {
         "q2 #17 ",
         "q2 caught_up",
     ];
-    passes_through(kept(), 11974, &[2, 4, 9, 12], &steps);
+    passes_through(sending_once(kept()), 11974, &[2, 4, 9, 12], &steps);
     let steps = [
         "s0 stored #4 ",
         "- Pass(259200s",
@@ -141,7 +141,7 @@ fn a_peers_expired_backlog_replaces_a_last_value() {
         "q1 #4 ",
         "q1 caught_up",
     ];
-    passes_through(kept(), 14674, &[1, 3, 4, 5, 9], &steps);
+    passes_through(sending_once(kept()), 14674, &[1, 3, 4, 5, 9], &steps);
 }
 
 #[test]
@@ -153,14 +153,19 @@ fn lanes_outlast_caught_up_while_a_second_station_has_not_answered() {
         "n2 < s1 event 1: #0 ",
         "!q0 resynced",
     ];
-    passes_through(kept(), 6443, &[2, 3, 4, 7, 15, 17, 23], &steps);
+    passes_through(
+        sending_once(kept()),
+        6443,
+        &[2, 3, 4, 7, 15, 17, 23],
+        &steps,
+    );
 }
 
 #[test]
 fn an_expired_fact_of_a_third_epoch_is_late_after_a_greater_one() {
     let acts = [0, 1, 2, 3, 7, 8, 12, 13, 18, 21, 23, 24, 28];
     let steps = ["- Pass(259200s", "q0 #13 ", "q0 #12 *late", "!q0 #13 "];
-    passes_through(kept(), 5850, &acts, &steps);
+    passes_through(sending_once(kept()), 5850, &acts, &steps);
 }
 
 #[test]
@@ -172,7 +177,7 @@ fn caught_up_waits_for_the_station_that_covers_a_skip() {
         "q0 #1 ",
         "q0 caught_up",
     ];
-    passes_through(kept(), 19380, &[0, 1, 3], &steps);
+    passes_through(sending_once(kept()), 19380, &[0, 1, 3], &steps);
 }
 
 #[test]
@@ -185,7 +190,7 @@ fn a_lane_outlasts_a_copy_that_waits_for_a_lookup() {
         "!q0 resynced",
         "!q0 #0 ",
     ];
-    passes_through(kept(), 19628, &[0, 4, 6, 8], &steps);
+    passes_through(sending_once(kept()), 19628, &[0, 4, 6, 8], &steps);
 }
 
 #[test]
@@ -198,5 +203,10 @@ fn a_publication_that_one_of_two_stations_has_routed_is_not_resent() {
         "s2 < n1 publish 1: #66 ",
         "s1 stored #40 ",
     ];
-    passes_through(kept(), 6246, &[4, 5, 9, 14, 15, 16, 19, 21], &steps);
+    passes_through(
+        sending_once(kept()),
+        6246,
+        &[4, 5, 9, 14, 15, 16, 19, 21],
+        &steps,
+    );
 }

@@ -17,7 +17,9 @@ mod scripted;
 mod tallies;
 mod weeks;
 
-use tidings_sim::{Fault, Habit, Options, Outcomes, Sabotage, Tally, run, shrink};
+use tidings_sim::{Fault, Habit, Options, Outcomes, Sabotage, Settings, Tally, run, shrink};
+
+use self::case::sending_once;
 
 /// An injected bug must be detected within this many seeds.
 const SEEDS: u64 = 200;
@@ -54,6 +56,16 @@ fn detects_a_lost_fact() {
 #[test]
 fn detects_a_lost_job() {
     caught(Sabotage::DropJob, &["jobs"]);
+}
+
+#[test]
+fn detects_a_job_at_a_watcher() {
+    caught(Sabotage::WatcherWorks, &["unwanted"]);
+}
+
+#[test]
+fn detects_a_client_that_stops_resending_early() {
+    caught(Sabotage::GiveUpEarly, &["resending"]);
 }
 
 #[test]
@@ -153,7 +165,7 @@ fn detects_a_commit_of_unread_facts() {
 #[test]
 fn detects_a_commit_past_an_unreported_drop() {
     // Credit prevents most of the drops. Even without it, only about one seed in 500 has the case.
-    let mut options = with(Sabotage::CommitUntold);
+    let mut options = sending_once(with(Sabotage::CommitUntold));
     options.without_credit = true;
     let broken = run(540, &options).broken;
     assert!(broken.iter().any(|broken| broken.rule == "ledger"));
@@ -175,7 +187,7 @@ fn detects_nondeterminism() {
 
 #[test]
 fn detects_dependence_on_polling() {
-    let options = with(Sabotage::CountPolls);
+    let options = sending_once(with(Sabotage::CountPolls));
     let mut lazily = options.clone();
     lazily.habit = Habit::Small { cut: 50, every: 3 };
     let differs = |seed| run(seed, &options).trace != run(seed, &lazily).trace;
@@ -195,6 +207,8 @@ fn trace_is_independent_of_habit_and_profile() {
         };
         let broken = run(seed, &other).broken;
         assert!(broken.is_empty(), "seed {seed} read lazily: {broken:?}");
+        // With the defaults, the size of a read can move a `caught_up` or add a `received`.
+        other = sending_once(other);
         other.without_credit = true;
         let lazily = run(seed, &other);
         other.habit = Habit::Prompt;
@@ -214,6 +228,16 @@ fn trace_is_independent_of_habit_and_profile() {
 }
 
 #[test]
+fn most_seeds_draw_the_defaults_and_some_do_not() {
+    let mut defaults = Options::default();
+    defaults.settings = Some(Settings::Defaults);
+    let has_defaults =
+        |seed: &u64| run(*seed, &Options::default()).trace == run(*seed, &defaults).trace;
+    let count = (0..20).filter(has_defaults).count();
+    assert!((11..20).contains(&count), "{count} of 20");
+}
+
+#[test]
 fn first_seeds_pass() {
     for seed in 0..150 {
         let outcome = run(seed, &Options::default());
@@ -229,8 +253,7 @@ fn first_seeds_pass() {
 fn first_seeds_pass_with_batches() {
     let (mut options, mut tally) = (Options::default(), Tally::default());
     options.batches = true;
-    // In the last seed, a reader with room for one fact pauses its link inside a run.
-    for seed in (0..150).chain([1371]) {
+    for seed in 0..150 {
         let outcome = run(seed, &options);
         assert!(
             outcome.broken.is_empty(),
@@ -243,6 +266,13 @@ fn first_seeds_pass_with_batches() {
         let occurred = |&(_, name, count): &_| name == fault.text() && count > 0;
         assert!(tally.lines().iter().any(occurred), "{fault:?}");
     }
+}
+
+#[test]
+fn a_reader_with_room_for_one_fact_pauses_its_link_inside_a_run_of_batches() {
+    let mut options = sending_once(Options::default());
+    options.batches = true;
+    assert_eq!(run(1371, &options).broken, []);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use tidings_sim::{Habit, Options, Sabotage, Tally, run};
 
-use crate::case::{ALL, passes_through};
+use crate::case::{ALL, passes_through, sending_once};
 use crate::caught_with;
 
 fn mesh(sabotage: Option<Sabotage>) -> Options {
@@ -61,6 +61,7 @@ fn each_rule_detects_its_bug() {
         // An event that is lost between connected peers causes a gap that no fault explains.
         (Sabotage::DropEvent, "cause"),
         (Sabotage::DropJob, "jobs"),
+        (Sabotage::WatcherWorks, "unwanted"),
         (Sabotage::SettleNever, "tickets"),
         (Sabotage::Leak, "memory"),
         (Sabotage::StandingDeadline, "deadlines"),
@@ -79,12 +80,12 @@ fn the_loss_of_a_pushed_job_is_detected() {
 #[test]
 fn trace_is_independent_of_read_sizes_and_tracing() {
     for seed in 0..10 {
-        let mut other = mesh(None);
+        let mut other = sending_once(mesh(None));
         other.habit = Habit::Small { cut: 23, every: 1 };
         other.trace = true;
         assert_eq!(
             run(seed, &other).trace,
-            run(seed, &mesh(None)).trace,
+            run(seed, &sending_once(mesh(None))).trace,
             "seed {seed}"
         );
     }
@@ -102,7 +103,7 @@ fn an_anycast_waits_until_all_peers_know_a_new_worker() {
         "n0 < s0 subscribed",
         "q0 #1 ",
     ];
-    passes_through(pushing(None), 1153, &[7, 13], &steps);
+    passes_through(sending_once(pushing(None)), 1153, &[7, 13], &steps);
 }
 
 #[test]
@@ -115,7 +116,7 @@ fn an_anycast_does_not_block_the_ack_of_a_changed_claim() {
         "q1 #4 ",
         "s1 < s0 interest_ack",
     ];
-    passes_through(pushing(None), 11085, &[3, 4, 8], &steps);
+    passes_through(sending_once(pushing(None)), 11085, &[3, 4, 8], &steps);
 }
 
 #[test]
@@ -128,7 +129,7 @@ fn an_anycast_for_a_departed_worker_does_not_block_the_ack_of_a_new_claim() {
         "s2 < s1 interest_ack",
         "n1 < s2 subscribed",
     ];
-    passes_through(pushing(None), 20807, &[1, 4, 5, 8], &steps);
+    passes_through(sending_once(pushing(None)), 20807, &[1, 4, 5, 8], &steps);
 }
 
 #[test]
@@ -142,7 +143,7 @@ fn a_station_that_accepted_later_does_not_shorten_anothers_gap() {
         "n0 link to s1 is down",
         "q0 gap expired from 0.",
     ];
-    passes_through(mesh(None), 12926, &[0, 4, 7, 9, 15], &steps);
+    passes_through(sending_once(mesh(None)), 12926, &[0, 4, 7, 9, 15], &steps);
 }
 
 #[test]
@@ -154,7 +155,7 @@ fn the_window_of_a_delayed_skip_begins_before_the_loss() {
         "n1 < s1 skipped * ages 66 to 0 ms",
         "q0 gap peer_interrupted from 0.",
     ];
-    passes_through(mesh(None), 10290, &[0, 1, 2, 7], &steps);
+    passes_through(sending_once(mesh(None)), 10290, &[0, 1, 2, 7], &steps);
 }
 
 #[test]
@@ -166,7 +167,7 @@ fn a_station_that_accepted_after_the_loss_does_not_cover_a_delayed_skip() {
         "n0 < s1 skipped",
         "q0 gap peer_interrupted",
     ];
-    passes_through(mesh(None), 17799, &[1, 2, 3, 4, 7], &steps);
+    passes_through(sending_once(mesh(None)), 17799, &[1, 2, 3, 4, 7], &steps);
 }
 
 #[test]
@@ -178,5 +179,5 @@ fn the_gap_after_a_delayed_acceptance_begins_at_the_request() {
         "- Crash(1",
         "q0 gap lost from 0.680 ",
     ];
-    passes_through(mesh(None), 99557, ALL, &steps);
+    passes_through(sending_once(mesh(None)), 99557, ALL, &steps);
 }

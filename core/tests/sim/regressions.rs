@@ -3,7 +3,7 @@
 
 use tidings_sim::{Options, drawn, run};
 
-use crate::case::passes_through;
+use crate::case::{passes_through, sending_once};
 
 const SEEDS: &[(u64, u64, &str)] = &[
     (
@@ -522,7 +522,7 @@ fn regression_seeds_pass() {
             *fingerprint,
             "seed {seed} generates a different scenario; it covered: {case}"
         );
-        let outcome = run(*seed, &Options::default());
+        let outcome = run(*seed, &sending_once(Options::default()));
         assert!(
             outcome.broken.is_empty(),
             "seed {seed} ({case}): {:?}",
@@ -535,7 +535,7 @@ fn regression_seeds_pass() {
 #[test]
 fn a_gap_starts_no_later_than_the_last_progress_was_sent() {
     assert_eq!(drawn(75), 0x281f_e605_9332_eb5f);
-    let outcome = run(75, &Options::default());
+    let outcome = run(75, &sending_once(Options::default()));
     assert!(outcome.broken.is_empty(), "{:?}", outcome.broken);
 }
 
@@ -548,14 +548,24 @@ fn a_resumed_stream_gets_the_rest_of_what_was_retained_before_it() {
         "n2-s0 < subscribed * Resumed",
         "n2-s0 < event 1: #6 ",
     ];
-    passes_through(Options::default(), 70743, &[2, 3, 12, 20, 25], &steps);
+    passes_through(
+        sending_once(Options::default()),
+        70743,
+        &[2, 3, 12, 20, 25],
+        &steps,
+    );
     let steps = [
         "n2-s1 < subscribed 4 * Expired",
         "!n2-s1 < event 4: #17 ",
         "n2-s1 < subscribed 2 * Resumed",
         "n2-s1 < event 2: #17 ",
     ];
-    passes_through(Options::default(), 29445, &[0, 4, 6, 7], &steps);
+    passes_through(
+        sending_once(Options::default()),
+        29445,
+        &[0, 4, 6, 7],
+        &steps,
+    );
 }
 
 /// The station's clock step makes `progress` reach back before the subscription at 4.883 s.
@@ -566,7 +576,12 @@ fn an_interruption_starts_no_earlier_than_its_subscription() {
         "n1-s0 < progress 1: 6, behind 80126 ms",
         "q0 interrupted from 4.883 ",
     ];
-    passes_through(Options::default(), 43048, &[6, 11, 15, 21], &steps);
+    passes_through(
+        sending_once(Options::default()),
+        43048,
+        &[6, 11, 15, 21],
+        &steps,
+    );
 }
 
 #[test]
@@ -580,5 +595,5 @@ fn a_parked_publication_is_admitted_between_the_ends_of_two_links() {
         "n2-s0 < event 1: #41 ",
     ];
     let acts = [0, 1, 14, 18, 21, 23, 24];
-    passes_through(Options::default(), 99358, &acts, &steps);
+    passes_through(sending_once(Options::default()), 99358, &acts, &steps);
 }

@@ -2,6 +2,7 @@
 
 use tidings_sim::{Options, Sabotage, run};
 
+use crate::case::sending_once;
 use crate::caught_with;
 
 fn tallies() -> Options {
@@ -12,7 +13,7 @@ fn tallies() -> Options {
 
 #[test]
 fn first_seeds_pass() {
-    passes(&Vec::from_iter(0..40));
+    passes(&tallies(), &Vec::from_iter(0..40));
 }
 
 #[test]
@@ -27,29 +28,29 @@ fn each_rule_detects_its_bug() {
     }
 }
 
-fn passes(seeds: &[u64]) {
+fn passes(options: &Options, seeds: &[u64]) {
     for seed in seeds {
-        let broken = run(*seed, &tallies()).broken;
+        let broken = run(*seed, options).broken;
         assert!(broken.is_empty(), "seed {seed}: {broken:?}");
     }
 }
 
 #[test]
 fn a_position_from_the_middle_of_a_replay_ignores_where_a_second_station_of_a_backbone_joined() {
-    passes(&[1752, 2082]);
+    passes(&sending_once(tallies()), &[1752, 2082]);
 }
 
 #[test]
 fn a_tally_from_before_a_live_reader_starts_no_proof() {
-    passes(&[1062, 2506]);
+    passes(&sending_once(tallies()), &[1062, 2506]);
 }
 
 #[test]
 fn a_tally_from_before_the_start_of_a_replay_starts_no_proof() {
-    passes(&[17_220]);
+    passes(&sending_once(tallies()), &[17_220]);
 }
 
 #[test]
 fn a_proof_that_starts_while_its_publisher_has_a_wrong_clock_is_not_overdue() {
-    passes(&[6402, 7576, 8296]);
+    passes(&sending_once(tallies()), &[6402, 7576, 8296]);
 }

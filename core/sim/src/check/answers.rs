@@ -27,17 +27,21 @@ impl Run {
         }
     }
 
-    /// Whether the station held a matching subscription when it admitted the publication.
+    /// Whether the station held a matching subscription when it admitted the publication. For a
+    /// job, only that of a worker counts.
     fn had_subscriber(&self, answer: &StationAnswer) -> bool {
-        let topic = self.oracle.publications[answer.number as usize].topic;
+        let made = &self.oracle.publications[answer.number as usize];
         let mut holds = self.oracle.holds.iter();
         holds.any(|hold| {
-            let filter = self.oracle.upstreams[hold.upstream].filter;
+            let upstream = &self.oracle.upstreams[hold.upstream];
             hold.run == answer.run
-                && self.plan.topics.matches(filter, topic)
+                && (upstream.is_worker || !made.one)
+                && self.plan.topics.matches(upstream.filter, made.topic)
                 && self.oracle.admitted(hold).iter().any(|(number, at)| {
                     // A resumed subscription also lists the admissions that preceded it.
                     *number == answer.number && hold.from.is_some_and(|(from, _)| from < *at)
+                    // A publication that is sent again may find that the subscriber has left.
+                    && (*at == answer.asked_at || hold.to.is_none_or(|(to, _)| to > answer.asked_at))
                 })
         })
     }

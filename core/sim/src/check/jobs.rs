@@ -1,5 +1,5 @@
-//! Checks that no job reaches two streams, that a refused one reaches none, and that one which a
-//! station has confirmed reaches one.
+//! Checks that no job reaches a watcher or two streams, that a refused one reaches none, and that
+//! one which a station has confirmed reaches one.
 //!
 //! A station without the capability for jobs pushes them, and its `routed` confirms nothing.
 
@@ -26,6 +26,11 @@ impl Run {
                 if let Some(first) = takers.insert(number, index) {
                     found.add("once", || {
                         format!("job #{number} went to q{first} and q{index}")
+                    });
+                }
+                if !sub.is_worker {
+                    found.add("unwanted", || {
+                        format!("the watcher q{index} got job #{number}")
                     });
                 }
                 if let [(_, Outcome::Refused(reason))] = made.settled[..] {

@@ -39,13 +39,18 @@ impl Run {
             };
             let may_be_held = made.one && self.oracle.runs.iter().any(|run| run.has_jobs);
             let timeout = if may_be_held { JOB_TIMEOUT } else { TIMEOUT };
-            let mut deadline = made.at.saturating_add(timeout);
+            // The wait for the other stations begins when resending ends.
+            let since = match self.settings.resends() {
+                true => self.check_resending(number, (at, outcome), found),
+                false => made.at,
+            };
+            let mut deadline = since.saturating_add(timeout);
             for answered in &client_run.answered_at {
                 if *answered <= deadline {
                     deadline = deadline.max(answered.saturating_add(BACKLOG_ANSWER_TIMEOUT));
                 }
             }
-            let deadline = deadline.min(made.at.saturating_add(BACKLOG_TIMEOUT));
+            let deadline = deadline.min(since.saturating_add(BACKLOG_TIMEOUT));
             let late = at > deadline.saturating_add(Duration::from_millis(1));
             let is_link_slow = || {
                 let mut links = self.progress.values();

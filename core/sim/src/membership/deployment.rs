@@ -12,9 +12,8 @@ use tidings::{
     Client, ClientConfig, Duration, Group, GroupId, NodeId, Now, RealmId, StationConfig, Token,
 };
 
-use crate::keys::base_config;
 use crate::net::Processor;
-use crate::{Net, ScriptedStation, fake_signer};
+use crate::{Net, ScriptedStation, Settings, fake_signer};
 
 /// The key of the first station. The operator's node at each station has a key of its own.
 const STATION_KEYS: u64 = 1 << 32;
@@ -27,6 +26,8 @@ const OPERATOR_KEYS: u64 = 2 << 32;
 pub struct Deployment {
     /// The network.
     pub net: Net,
+    /// The settings from which each node starts. It may also publish in the clear beside its group.
+    pub(crate) settings: Settings,
     real_keys: bool,
     stations: usize,
     /// The index of each node in the network, and its stations.
@@ -42,10 +43,11 @@ impl Deployment {
     /// The organisation's name.
     pub const ORG: &str = "acme";
 
-    /// Creates a deployment without stations.
+    /// Creates a deployment without stations, whose nodes have [`Settings::SendOnce`].
     pub fn new(seed: u8, real_keys: bool) -> Self {
         Self {
             net: Net::new(seed),
+            settings: Settings::SendOnce,
             real_keys,
             stations: 0,
             nodes: BTreeMap::new(),
@@ -121,7 +123,8 @@ impl Deployment {
     pub fn start(&mut self, node: u64, configure: impl FnOnce(ClientConfig) -> ClientConfig) {
         let (client, stations) = self.nodes[&node].clone();
         let realm_key = key_id(&self.signer(Self::REALM_KEY));
-        let config = base_config(self.signer(node)).trust(Self::realm(), realm_key);
+        let config = self.settings.client_config(self.signer(node));
+        let config = config.unsealed("**").trust(Self::realm(), realm_key);
         let config = stations
             .iter()
             .fold(config, |config, _| config.station(None));

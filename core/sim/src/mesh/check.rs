@@ -18,13 +18,13 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use tidings::code::GapReason;
-use tidings::{Duration, Instant, Notice, Outcome};
+use tidings::{Duration, Instant, Notice, OnFull, Outcome};
 
 use super::disruptions::Disruptions;
-use crate::START;
 use crate::findings::Findings;
 use crate::world::history::{Entry, History, Publication, Stream};
 use crate::world::scenario::Scenario;
+use crate::{START, Settings};
 
 /// A connected subscriber gets a publication or its gap within two minutes, plus network delay.
 const DEADLINE: Duration = Duration::from_secs(122);
@@ -34,6 +34,7 @@ type Delivered = BTreeMap<usize, Instant>;
 
 pub(super) struct Checker<'a> {
     pub(super) scenario: &'a Scenario,
+    pub(super) settings: Settings,
     pub(super) history: &'a History,
     pub(super) disruptions: &'a Disruptions,
 }
@@ -126,7 +127,10 @@ impl Checker<'_> {
             Notice::Interrupted { .. }
             | Notice::Resumed { .. }
             | Notice::SubscriptionRefused { .. } => !self.is_spared(sub.plan.node),
-            Notice::CaughtUp => self.scenario.has_backbone_history(),
+            // A reader that pauses reads the history from its own start.
+            Notice::CaughtUp => {
+                self.scenario.has_backbone_history() || self.settings.on_full() == OnFull::Pause
+            }
             Notice::Ended { .. } => sub.ended.is_some(),
             // A publisher's sequence may take several paths, or lose a number on the way in.
             Notice::Skipped { .. } | Notice::Resynced { .. } => true,

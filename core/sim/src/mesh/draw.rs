@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use tidings::{Batches, Duration, Instant};
 
+use crate::Settings;
 use crate::generate::{Draw, ms, rng};
 use crate::plan::Topics;
 use crate::small_limits::{MESH, apply, choose};
@@ -77,12 +78,14 @@ impl Scenario {
         self.ttl = Some(Duration::from_secs(3600));
     }
 
-    /// In most seeds, every reader is a worker, and every station has the capability for jobs.
-    pub(super) fn draw_workers(&mut self, without_jobs: bool) {
+    /// In most seeds, about half of the nodes have workers and the others watchers, and every
+    /// station has the capability for jobs.
+    pub(super) fn draw_workers(&mut self, settings: Settings, without_jobs: bool) {
         let draw = &mut Draw(rng(self.seed, "mesh jobs"));
-        let (has_readers, is_mixed) = (draw.once_in(3) && !without_jobs, draw.once_in(5));
+        let has_watchers = (draw.once_in(3) || settings == Settings::Defaults) && !without_jobs;
+        let is_mixed = draw.once_in(5);
         let nodes = 0..self.nodes.len();
-        self.workers = nodes.filter(|_| !has_readers || draw.once_in(2)).collect();
+        self.workers = nodes.filter(|_| !has_watchers || draw.once_in(2)).collect();
         for plan in &mut self.stations {
             plan.has_jobs = !without_jobs && (!is_mixed || draw.once_in(2));
         }

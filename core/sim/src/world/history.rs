@@ -277,7 +277,7 @@ impl History {
     }
 
     /// Whether every publication has its outcome.
-    pub(super) fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         let mut all = self.publications.iter();
         all.all(|made| !made.outcomes.is_empty())
     }
