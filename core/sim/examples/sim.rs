@@ -205,7 +205,7 @@ fn check_seed(seed: u64, args: &Args) -> Outcomes {
     if args.habits {
         let again = run(seed, &options);
         let mut other = options.clone();
-        // With the defaults, the size of a read can move a `caught_up` or add a `received`.
+        // With the defaults, the size of a read can add a `received`.
         other.settings = Some(Settings::SendOnce);
         other.without_credit = true;
         let promptly = run(seed, &other);

@@ -207,7 +207,7 @@ fn trace_is_independent_of_habit_and_profile() {
         };
         let broken = run(seed, &other).broken;
         assert!(broken.is_empty(), "seed {seed} read lazily: {broken:?}");
-        // With the defaults, the size of a read can move a `caught_up` or add a `received`.
+        // With the defaults, the size of a read can add a `received`.
         other = sending_once(other);
         other.without_credit = true;
         let lazily = run(seed, &other);
