@@ -200,7 +200,7 @@ impl Model {
     }
 
     pub(super) fn finish(&mut self, within: Option<u64>, is_delayed: bool) {
-        let finish = self.finish.get_or_insert(Finish {
+        let finish = self.finish.get_or_insert_with(|| Finish {
             is_delayed,
             began_at: self.now,
             ..Finish::default()

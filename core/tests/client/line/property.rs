@@ -255,7 +255,7 @@ impl Run {
         assert_eq!(client.open_submissions(), open, "at {now} ms");
         let result = client.poll_finish();
         assert_eq!(result.is_some(), model.has_finished(), "at {now} ms");
-        let failed = result.map_or(client.submissions().1, Result::err);
+        let failed = result.map_or_else(|| client.submissions().1, Result::err);
         let failed = failed.map_or((0, 0), |it| (it.refused, it.unknown));
         assert_eq!(failed, (model.refused, model.unknown), "at {now} ms");
     }

@@ -84,7 +84,7 @@ fn a_resumed_reader_of_the_latest_follows_a_service_after_values_by_hand(
             let last = realm.read("desk", far, &format!("{topic} --last"))?;
             (last.payloads() == [value])
                 .then_some(())
-                .ok_or(format!("{last:?}"))
+                .ok_or_else(|| format!("{last:?}"))
         })?;
         let what = format!("{topic} --since start --mode latest_only --resume position");
         let items = realm.read("desk", far, &what)?;
