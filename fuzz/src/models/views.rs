@@ -163,9 +163,13 @@ fn check_order(arrivals: &[(Sent, bool)], old: &Value, new: &Sent) {
     if sequences.len() > MAX_SEQUENCES {
         return;
     }
-    let mut since = arrivals
-        .iter()
-        .skip_while(|(it, _)| it.hash != old.sent.hash);
+    // The last values of one load have no order, so a station that names several may get any.
+    let count = (arrivals.iter())
+        .take_while(|(it, _)| it.hash != old.sent.hash)
+        .count();
+    let load = arrivals.iter().take(count + 1).rev();
+    let in_load = load.take_while(|(_, is_last)| *is_last).count();
+    let mut since = arrivals.iter().skip(count + 1 - in_load);
     let is_named =
         since.any(|(it, is_last)| *is_last && it.has_sequence_of(new) && it.seq <= new.seq);
     assert!(is_named || old.has_gap, "{old:?} goes back to {new:?}");
