@@ -35,6 +35,8 @@ struct Handed {
 #[derive(Debug, Default)]
 struct Stream {
     resume: Option<Position>,
+    /// How many positions the station had handed out by the request. A script can guess later ones.
+    known: usize,
     /// The `since` of a paced subscription.
     since: Option<WallMs>,
     history: Option<History>,
@@ -87,6 +89,7 @@ impl Restores {
         if request.realm == realm() && (at >= self.peers || request.id != FEED_ID) {
             self.streams.entry((at, request.id)).or_insert(Stream {
                 resume: request.resume,
+                known: self.handed.len(),
                 since,
                 history,
                 ..Stream::default()
@@ -142,7 +145,7 @@ impl Restores {
     fn check_resume(&self, at: usize, answer: &Subscribed, disk: &Disk) -> Option<()> {
         let stream = self.streams.get(&(at, answer.id))?;
         let from = stream.resume?;
-        let handed = self.handed.iter().find(|it| it.position == from)?;
+        let handed = (self.handed[..stream.known].iter()).find(|it| it.position == from)?;
         let is_lost = disk.serial(from.offset) != Some(handed.serial);
         let removed = disk.store.contents().extent.removed;
         let ResumeOutcome::Expired { oldest } = answer.resume else {
