@@ -4,7 +4,9 @@ use tidings::code::{CloseReason, GapReason};
 use tidings::endpoint::Store;
 use tidings::testbed::{Host, Testbed};
 use tidings::wire::{Frame, Goodbye, Positions};
-use tidings::{Duration, Misuse, Notice, RealmId, Sources, Subscribe, SubscriptionId};
+use tidings::{
+    Duration, Endpoint, Misuse, Notice, Publish, RealmId, Sources, Start, Subscribe, SubscriptionId,
+};
 
 use crate::driver::{Driver, STATION};
 
@@ -266,4 +268,37 @@ fn a_first_position_is_stored_although_the_link_has_ended_directly_after_the_acc
     read.unwrap();
     bed.run_for(SECONDS);
     assert_eq!(bed.facts(host).len(), 1);
+}
+
+/// The lasting facts wait for the lookup of their publisher, and the expired ones do not.
+#[test]
+fn expired_facts_between_lasting_ones_cause_neither_notices_nor_holes_in_a_private_realm() {
+    const FACTS: u64 = 3000;
+    let mut site = Site::new(&[]);
+    // The site has published the number 1.
+    for number in 2..=2 * FACTS {
+        let request = Publish::new(RealmId::of_name("demo"), ORDERS, &number).unwrap();
+        let request = match number % 2 {
+            1 => request,
+            _ => request.ttl(SECONDS),
+        };
+        let submit = |node: &mut Endpoint, now| node.submit_with(now, request);
+        site.bed.with(site.office, submit).unwrap();
+        if number % 500 == 0 {
+            site.bed.run_for(Duration::from_millis(100));
+        }
+    }
+    site.bed.run_for(SECONDS * 40);
+    site.bed.delay(site.desk, Duration::from_millis(50));
+    let history = request(ORDERS).history(Start::Oldest);
+    site.read(history.queue_capacity(4096).committing());
+    site.bed.run_for(SECONDS);
+    let notices = site.bed.notices(site.desk);
+    assert_eq!(notices.iter().find(|notice| notice.is_loss()), None);
+    assert_eq!(site.bed.facts(site.desk).len() as u64, FACTS);
+    let reader = site.readers[0];
+    let position = site.bed.with(site.desk, |node, _| node.position(reader));
+    let position = Positions::decode(&position.unwrap()).unwrap();
+    let lane = &position.lanes()[0];
+    assert_eq!((lane.seq, lane.untold.len()), (2 * FACTS, 0));
 }
