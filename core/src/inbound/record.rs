@@ -32,7 +32,7 @@ pub struct Record<L> {
     open: L,
     /// Without a digest, a repeat up to this number is a copy, and not a conflict.
     copies_to: u64,
-    /// When the last of its publications expires, repeats aside. See `lane/latest.rs` for that mode.
+    /// When the last of its publications expires, repeats aside. `lane/latest.rs` differs.
     pub(crate) until: WallMs,
 }
 
