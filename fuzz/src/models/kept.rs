@@ -129,13 +129,16 @@ impl Kept {
         }
         let (log, streams) = (&self.disk.log[..], &mut self.streams);
         match frame {
+            // A peer may use the id of a refused publication again.
+            Frame::Published(answer) if answer.outcome == OutcomeCode::Refused => {
+                self.published.remove(&(at, answer.id));
+            }
             Frame::Published(answer) => {
                 let object = self.published.get(&(at, answer.id));
                 let object = object.filter(|object| !object.is_empty())?;
                 assert!(
-                    answer.outcome == OutcomeCode::Refused
-                        || answer.outcome == OutcomeCode::Routed
-                            && log.iter().any(|stored| stored.object == *object),
+                    answer.outcome == OutcomeCode::Routed
+                        && log.iter().any(|stored| stored.object == *object),
                     "{answer:?} before the commit"
                 );
             }
