@@ -4,13 +4,11 @@ use std::sync::LazyLock;
 
 use tidings::internal::fakes::{START, entropy, fake_signer};
 use tidings::wire::Role;
-use tidings::wire::capability::{
-    BATCH, CHECKED_POSITIONS, CREDIT, FLOW_CONTROL, HISTORY, JOBS, RESEND, WORKERS,
-};
+use tidings::wire::capability::RESEND;
 use tidings::{Batches, Binding, Client, ClientConfig, Instant, LinkEvent, Now, Seed, StationRef};
 
 use crate::harness::peer::PeerLink;
-use crate::input::options::Options;
+use crate::input::options::{FLIPS, Options};
 
 /// What surrounds a station, and how it is configured.
 #[derive(Clone, Copy, Debug, Default)]
@@ -50,18 +48,8 @@ impl Deployment {
         if !self.is_current {
             return setup.capabilities(is_station, flips);
         }
-        let choices = [
-            CREDIT,
-            HISTORY,
-            BATCH,
-            RESEND,
-            FLOW_CONTROL,
-            CHECKED_POSITIONS,
-            WORKERS,
-            JOBS,
-        ];
         let removed = (0..8).filter(|index| flips >> index & 1 == 1);
-        let bits = removed.fold(default_capabilities(), |bits, index| bits & !choices[index]);
+        let bits = removed.fold(default_capabilities(), |bits, index| bits & !FLIPS[index]);
         if is_station { bits & !RESEND } else { bits }
     }
 

@@ -2,8 +2,20 @@
 
 use tidings::wire::capability::{
     BATCH, CALLS, CHECKED_POSITIONS, CREDIT, FLOW_CONTROL, HISTORY, JOBS, PEER_LOGS, RECORDS,
-    RESEND,
+    RESEND, WORKERS,
 };
+
+/// The capability for each bit of a step that opens a link, from the lowest bit on.
+pub const FLIPS: [u64; 8] = [
+    CREDIT,
+    HISTORY,
+    BATCH,
+    RESEND,
+    FLOW_CONTROL,
+    CHECKED_POSITIONS,
+    WORKERS,
+    JOBS,
+];
 
 /// Options from the first input byte, shared by both runs.
 #[derive(Clone, Copy, Debug)]
@@ -77,7 +89,7 @@ impl Options {
         }
     }
 
-    /// The bits that a peer announces. In a paced script, each bit of `flips` inverts one of them.
+    /// The bits that a peer announces. In a paced script, the six low bits of `flips` invert some.
     pub fn capabilities(self, is_station: bool, flips: u8) -> u64 {
         let bit = |is_set, bits| if is_set { bits } else { 0 };
         let mut bits = bit(self.extended, BATCH | RECORDS | CALLS | CHECKED_POSITIONS)
@@ -85,16 +97,8 @@ impl Options {
             | bit(self.jobs, JOBS | FLOW_CONTROL)
             | bit(self.resending, RESEND);
         if self.paced {
-            let choices = [
-                CREDIT,
-                HISTORY,
-                BATCH,
-                RESEND,
-                FLOW_CONTROL,
-                CHECKED_POSITIONS,
-            ];
             bits |= CREDIT | HISTORY | BATCH | FLOW_CONTROL;
-            for (index, choice) in choices.into_iter().enumerate() {
+            for (index, choice) in FLIPS.into_iter().take(6).enumerate() {
                 bits ^= bit(flips >> index & 1 == 1, choice);
             }
         }
