@@ -1,4 +1,5 @@
-//! Guides: [writing a driver](driver), [build settings](build) and the [threat model](threats).
+//! Guides: [writing a driver](driver), [build settings](build), the [glossary], the promise's
+//! [exceptions] and the [threat model](threats).
 
 // The page's example needs the test bed.
 #[cfg_attr(any(not(doctest), feature = "testbed"), doc = include_str!("manual/driver.md"))]
@@ -7,6 +8,12 @@ pub mod driver {}
 
 #[doc = include_str!("manual/build.md")]
 pub mod build {}
+
+#[doc = include_str!("manual/exceptions.md")]
+pub mod exceptions {}
+
+#[doc = include_str!("manual/glossary.md")]
+pub mod glossary {}
 
 #[doc = include_str!("manual/threats.md")]
 pub mod threats {}

@@ -2,7 +2,7 @@
 """House rules no compiler knows: unfinished work, and texts that must not drift from the code they quote.
 
     python3 scripts/docs/tidy.py           check; exit code 1 and one line per fault
-    python3 scripts/docs/tidy.py --write   copy the quoted files into the documents again
+    python3 scripts/docs/tidy.py --write   copy the quoted files and sections into the documents again
 """
 
 import pathlib
@@ -14,6 +14,11 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 UNFINISHED = re.compile(r"\b(todo|unimplemented|dbg)!\(|#\[ignore\]|\b(FIXME|XXX)\b")
 # <!-- file: PATH --> and then one fenced block, which must be that file's text.
 QUOTE = re.compile(r"(<!-- file: (?P<path>\S+) -->\n```[\w,]*\n)(?P<text>.*?)(^```$)", re.S | re.M)
+# The crate cannot link to a page of the repository, so its documentation quotes sections of them.
+SECTION = re.compile(
+    r"(<!-- section: (?P<path>\S+)#(?P<anchor>\S+) -->\n).*?(<!-- end of section -->)", re.S
+)
+LINK = re.compile(r"\[([^\]]+)\]\([^)]+\)")
 PART = re.compile(r"core/src/(station/|client/)(?!coordinator|backbone\.rs|store\.rs)")
 COORDINATOR = re.compile(r"(?<!Role::)\b(Station|Client|coordinator)\b")
 
@@ -44,6 +49,15 @@ def part_faults(path: pathlib.Path) -> list[str]:
     ]
 
 
+def section(path: pathlib.Path, anchor: str) -> str | None:
+    """The text under a `##` heading, with its links as plain text."""
+    for part in path.read_text().split("\n## ")[1:] if path.is_file() else []:
+        heading, _, text = part.partition("\n")
+        if heading.lower().replace(" ", "-") == anchor:
+            return LINK.sub(r"\1", text.strip("\n"))
+    return None
+
+
 def document_faults(path, write):
     text = path.read_text()
 
@@ -54,7 +68,14 @@ def document_faults(path, write):
         if not (ROOT / match["path"]).is_file():
             yield f"quotes {match['path']}, which is not there"
             return
+    for match in SECTION.finditer(text):
+        if section(ROOT / match["path"], match["anchor"]) is None:
+            yield f"quotes {match['path']}#{match['anchor']}, which is not there"
+            return
     wanted = QUOTE.sub(lambda m: m[1] + quoted(m) + m[4], text)
+    wanted = SECTION.sub(
+        lambda m: f"{m[1]}\n{section(ROOT / m['path'], m['anchor'])}\n\n{m[4]}", wanted
+    )
     if wanted != text:
         if write:
             path.write_text(wanted)
