@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""House rules no compiler knows: unfinished work, and texts that must not drift from the code they quote.
+"""House rules no compiler knows: unfinished work, the manual's length, and quotes that must not drift.
 
     python3 scripts/docs/tidy.py           check; exit code 1 and one line per fault
     python3 scripts/docs/tidy.py --write   copy the quoted files and sections into the documents again
@@ -19,6 +19,8 @@ SECTION = re.compile(
     r"(<!-- section: (?P<path>\S+)#(?P<anchor>\S+) -->\n).*?(<!-- end of section -->)", re.S
 )
 LINK = re.compile(r"\[([^\]]+)\]\([^)]+\)")
+# CONTRIBUTING.md states these limits.
+MAX_WORDS = {("README.md",): 1_000, ("README.md", "docs/*.md"): 44_000}
 PART = re.compile(r"core/src/(station/|client/)(?!coordinator|backbone\.rs|store\.rs)")
 COORDINATOR = re.compile(r"(?<!Role::)\b(Station|Client|coordinator)\b")
 
@@ -83,6 +85,13 @@ def document_faults(path, write):
             yield "quotes a file that reads differently now: python3 scripts/docs/tidy.py --write"
 
 
+def length_faults():
+    for patterns, limit in MAX_WORDS.items():
+        words = sum(len(path.read_text().split()) for path in tracked(*patterns))
+        if words > limit:
+            yield f"{words} words in {' and '.join(patterns)}, but the limit is {limit}: cut a topic"
+
+
 def main():
     write = "--write" in sys.argv[1:]
     faults = []
@@ -90,6 +99,7 @@ def main():
         faults += [(path, fault) for fault in [*rust_faults(path), *part_faults(path)]]
     for path in tracked("*.md"):
         faults += [(path, fault) for fault in document_faults(path, write)]
+    faults += [(ROOT / "README.md", fault) for fault in length_faults()]
     for path, fault in faults:
         print(f"{path.relative_to(ROOT)}: {fault}")
     return 1 if faults else 0
