@@ -7,12 +7,10 @@
 
 use alloc::boxed::Box;
 
-use super::Client;
 use crate::call::{RequestId, ServiceId};
 use crate::client::groups::Lookup;
 use crate::distributor::AuthorizedPull;
 use crate::inbound::verdicts::LookupId;
-use crate::record::Found;
 use crate::{AskId, GroupId};
 
 /// Why the client itself finds or stores records.
@@ -20,9 +18,8 @@ use crate::{AskId, GroupId};
 pub(super) enum Purpose {
     /// A subscription waits for the verdict on a publisher.
     Source(AskId),
-    /// A service waits for the verdict on a caller. The result goes through a pointer, so that the
-    /// linker can leave its handler out of a program that does not serve.
-    Caller(LookupId, fn(&mut Client, LookupId, &Found)),
+    /// A service waits for the verdict on a caller.
+    Caller(LookupId),
     /// A key pull or the distributor waits for the result.
     Distribution(Box<Waiter>),
 }

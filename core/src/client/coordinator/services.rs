@@ -9,14 +9,16 @@ mod judging;
 use super::Client;
 use super::link_sink::LinkSink;
 use super::purpose::Purpose;
+use super::records::doubt_dates;
 use crate::base::optional::{Optional, Part};
 use crate::call::{CallError, Message, RequestId, Response, ServiceId};
 use crate::client::calls::{
-    Callers, Calls, Envelope, Judgement, Kind, Outages, Received, Responder, Services,
+    Callers, Calls, Envelope, Judgement, Kind, Outages, Received, Responder, Services, answer_of,
 };
 use crate::client::records::Records;
 use crate::client::signature_checks::SignatureChecks;
 use crate::inbound::verdicts::LookupId;
+use crate::record::Found;
 use crate::wire::Publication;
 use crate::{
     AskId, Entropy, Instant, LinkId, NodeId, Now, RealmId, SourceAnswer, StationRef, soonest,
@@ -37,6 +39,9 @@ pub(super) trait Serving: Part<State = Services> {
 
     /// Takes the driver's verdict on a caller. Returns `None` if the question is not open.
     fn handle_verdict(&mut self, now: Now, ask: AskId, answer: SourceAnswer) -> Option<()>;
+
+    /// Takes the result of the client's own lookup of a caller.
+    fn handle_found(&mut self, now: Now, id: LookupId, found: &Found, is_clock_wrong: bool);
 
     /// Notes an event, and returns its realm if it belongs to a mailbox that drains.
     fn handle_event(&mut self, link: LinkId, id: u64) -> Option<RealmId>;
@@ -137,6 +142,11 @@ impl Serving for Services {
     fn handle_verdict(&mut self, now: Now, ask: AskId, answer: SourceAnswer) -> Option<()> {
         let (_, slot, turn) = ask.parts_of();
         self.end_lookup(now, LookupId { slot, turn }, (answer, None))
+    }
+
+    fn handle_found(&mut self, now: Now, id: LookupId, found: &Found, is_clock_wrong: bool) {
+        let (answer, name) = answer_of(now, found);
+        self.end_lookup(now, id, (doubt_dates(answer, is_clock_wrong), name));
     }
 
     fn handle_event(&mut self, link: LinkId, id: u64) -> Option<RealmId> {

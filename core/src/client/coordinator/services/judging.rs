@@ -10,10 +10,9 @@ use alloc::string::String;
 use super::{Client, Context, Purpose};
 use crate::base::id::Asked;
 use crate::call::{RefusedCaller, Request, Response, ServiceId};
-use crate::client::calls::{Arrival, Judgement, NewLookup, Services, answer_of};
+use crate::client::calls::{Arrival, Judgement, NewLookup, Services};
 use crate::code::SourceRefusal;
 use crate::inbound::verdicts::{Lookup, LookupId, SourceAnswer};
-use crate::record::Found;
 use crate::{Action, AskId, LinkId, Misuse, NodeId, Now, Question, Ready};
 
 impl Services {
@@ -68,7 +67,7 @@ impl Services {
         if let Some(callers) = &mut self.callers {
             callers.clear_deadline(id);
         }
-        let purpose = Purpose::Caller(id, Client::caller_found);
+        let purpose = Purpose::Caller(id);
         if let Err(error) = cx.records.find(cx.now, purpose.clone(), new.query) {
             cx.records.report_found(cx.now, purpose, Err(error));
         }
@@ -144,15 +143,6 @@ fn refusal_of(reason: Option<SourceRefusal>) -> Response<'static> {
 }
 
 impl Client {
-    fn caller_found(&mut self, id: LookupId, found: &Found) {
-        let (answer, name) = answer_of(self.now, found);
-        let answer = (self.doubt_dates(answer), name);
-        if let Some(services) = self.services.state_mut() {
-            services.end_lookup(self.now, id, answer);
-        }
-        self.update_calls();
-    }
-
     /// Takes the driver's answer to a question about a caller.
     pub(in crate::client::coordinator) fn answer_about_caller(
         &mut self,
