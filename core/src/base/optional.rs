@@ -9,6 +9,9 @@
 //! one. The part's own public calls may use its [`state`](Optional::state) directly, because a
 //! program that makes them has asked for the part. `drivers/embedded/firmware/run` checks the
 //! result.
+//!
+//! Code that needs the whole client cannot be a part, because the client would have to lend itself
+//! to something that it owns. Such code implements a [`Stateless`] trait instead.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -36,6 +39,11 @@ impl<T: Send + Sync + UnwindSafe + RefUnwindSafe> Part for T {
         self
     }
 }
+
+/// The supertrait of optional code whose state stays in the client, which keeps a `&'static dyn`.
+pub(crate) trait Stateless: fmt::Debug + Sync + RefUnwindSafe {}
+
+impl<T: fmt::Debug + Sync + RefUnwindSafe> Stateless for T {}
 
 /// A part that may not have been started. `P` is `dyn` of its trait.
 pub(crate) struct Optional<P: ?Sized>(Option<Box<P>>);

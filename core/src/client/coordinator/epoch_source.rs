@@ -3,13 +3,11 @@
 //! Firmware normally stores its epoch. Like `reception.rs`, this file therefore hides its work
 //! behind a trait, so that an endpoint which is given a stored epoch links none of it.
 
-use core::fmt::Debug;
-use core::panic::RefUnwindSafe;
-
 use super::Client;
+use crate::base::optional::Stateless;
 
 /// Chooses the clock for a client's epochs.
-pub(super) trait EpochSource: Debug + Sync + RefUnwindSafe {
+pub(super) trait EpochSource: Stateless {
     /// Called after each handshake, before publications are assigned to its link.
     fn handle_link_up(&self, client: &mut Client);
 }
