@@ -7,26 +7,37 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::{Client, Dates, Readers, view_part};
+use super::cases::view_part;
+use super::{Client, Dates, Readers};
 use crate::client::admission::{Fate, NewLookup, Rejection, Released, Waiting, Withheld};
 use crate::client::types::{Fact, Fingerprint, LaneKey, LaneRef, Origin};
 use crate::code::{DropReason, ObjectFault, SourceRefusal};
 use crate::latest::Refused;
 use crate::rules::patience::Review;
 use crate::wire::Publication;
-use crate::{Action, NodeId, Question, SubscriptionId};
+use crate::{Action, NodeId, Question, SubscriptionId, topic};
 
 impl Client {
-    /// Accounts for an unverified publication whose publisher is on no reader's list.
-    pub(super) fn refuse_unlisted(
+    /// Narrows `readers` by their lists of publishers, and fails if none is left.
+    #[inline]
+    pub(super) fn apply_lists(
         &mut self,
         publication: &Publication<'_>,
         fingerprint: &Fingerprint,
         origin: Origin,
-    ) {
+        readers: &mut Readers,
+    ) -> Result<(), ObjectFault> {
         let (publisher, topic) = (publication.publisher, publication.topic);
+        match topic::is_tally(topic) {
+            // Nobody has asked for the tallies of other publishers, so they count as no refusal.
+            true => readers.retain(|id| self.admission.policies.passes_list(*id, &publisher)),
+            false => self.admission.apply_lists(&publisher, readers),
+        }
+        if !readers.is_empty() {
+            return Ok(());
+        }
         let Some(id) = origin.scope.filter(|_| !publication.one) else {
-            return;
+            return Err(ObjectFault::SourceRefused);
         };
         if origin.is_last
             && self.drop_unverified(&publisher, fingerprint, &[id], DropReason::LastRefused)
@@ -41,6 +52,7 @@ impl Client {
             may_pass: false,
         };
         self.views.handle_refused(self.now, id, topic, refused);
+        Err(ObjectFault::SourceRefused)
     }
 
     fn name_refused_topic(&mut self, id: SubscriptionId, topic: &str) {
@@ -59,6 +71,10 @@ impl Client {
         origin: Origin,
         readers: &mut Readers,
     ) -> Result<bool, ObjectFault> {
+        // A view looks a refused publisher up again, so it needs the verified fact.
+        if origin.is_last || self.upstream.is_for_view(origin.upstream) {
+            return Ok(false);
+        }
         self.expire_lookups();
         let (now, publisher) = (self.now, publication.publisher);
         let stale = dates.is_err();
