@@ -49,14 +49,6 @@ impl Client {
         }
     }
 
-    pub(super) fn renew_all_credit(&mut self) {
-        let mut last = None;
-        while let Some(id) = self.upstream.watched_after(last) {
-            self.renew_credit(id, Renewal::Input);
-            last = Some(id);
-        }
-    }
-
     /// Grants the stations of a subscription the room of its readers.
     pub(super) fn renew_credit(&mut self, id: UpstreamId, cause: Renewal) {
         if !self.upstream.is_watched(id) {

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use super::cases::view_part;
 use super::{Client, Dates, Readers};
-use crate::client::admission::{Fate, NewLookup, Rejection, Released, Waiting, Withheld};
+use crate::client::admission::{Admission, Fate, NewLookup, Rejection, Released, Waiting};
 use crate::client::types::{Fact, Fingerprint, LaneKey, LaneRef, Origin};
 use crate::code::{DropReason, ObjectFault, SourceRefusal};
 use crate::latest::Refused;
@@ -76,15 +76,12 @@ impl Client {
             return Ok(false);
         }
         self.expire_lookups();
-        let (now, publisher) = (self.now, publication.publisher);
-        let stale = dates.is_err();
+        let (now, publisher, stale) = (self.now, publication.publisher, dates.is_err());
+        let judge = |by: &mut Admission, id| by.screen(now, id, publisher, origin.link, stale);
         // An existing lane may be waiting for this number, and only a verified fact can release it.
         if readers.iter().any(|&id| {
             lane.is_some_and(|lane| self.subscriptions.has_lane(id, &lane))
-                || self
-                    .admission
-                    .screen(now, id, publisher, origin.link, stale)
-                    .is_none()
+                || judge(&mut self.admission, id).is_none()
         }) {
             return Ok(false);
         }
@@ -93,9 +90,7 @@ impl Client {
         }
         let mut result = Err(ObjectFault::SourceRefused);
         for &id in readers.iter() {
-            let rejection = self
-                .admission
-                .screen(now, id, publisher, origin.link, stale);
+            let rejection = judge(&mut self.admission, id);
             let mut counts = !stale;
             if let Some(Rejection::Dropped(reason)) = rejection {
                 counts &= self.drop_unverified(&publisher, fingerprint, &[id], reason);
@@ -132,19 +127,15 @@ impl Client {
         self.expire_lookups();
         let knows = |id| self.subscriptions.knows(id, &fact.key.publisher);
         let date = fact.delivery.published_at();
-        let Withheld {
-            rejected,
-            waiting,
-            lookups,
-            term,
-        } = self.admission.decide(self.now, from, date, readers, knows);
-        fact.delivery.term = term;
-        for lookup in lookups {
+        let decided = self.admission.decide(self.now, from, date, readers, knows);
+        fact.delivery.term = decided.term;
+        for lookup in decided.lookups {
             self.start_lookup(lookup);
         }
-        for (id, rejection) in rejected {
+        for (id, rejection) in decided.rejected {
             fate = fate.max(self.reject(fact, &[id], rejection));
         }
+        let waiting = decided.waiting;
         if waiting.is_empty() {
             return (None, fate);
         }
