@@ -7,6 +7,7 @@
 pub(crate) mod action;
 #[cfg(feature = "alloc")]
 pub(crate) mod delivery;
+#[cfg(feature = "alloc")]
 pub(crate) mod error;
 // The limits of verdicts need these sizes without an allocator too.
 #[path = "api/limits/fleet.rs"]

@@ -1,199 +1,275 @@
-//! The error types of the core: `LinkError`, which ends a link, and the errors of its methods.
+//! The errors that the core's methods return: refused requests, API misuse and invalid settings.
 //!
-//! A link is an authenticated connection to a station (a server). Each `LinkError` has a code and
-//! an explanation, so that the other side and an operator can learn why the link ended.
+//! They are separate types because the caller handles them differently. A `Refusal` changes
+//! nothing, and some are transient, so `Refused` hands the argument back for a retry. `Misuse` and
+//! `ConfigError` point to a mistake in the program or in its settings.
 
-#[cfg(feature = "alloc")]
-mod call;
-#[cfg(feature = "alloc")]
 mod dial;
-
-#[cfg(feature = "alloc")]
-pub use call::{ConfigError, Misuse, Refusal, Refused};
-#[cfg(feature = "alloc")]
-pub use dial::DialFailure;
 
 use core::fmt;
 
-use crate::code::{CloseReason, HandshakeRefusal};
-use crate::wire::FrameFault;
-use crate::wire::cbor::CborFault;
+pub use self::dial::DialFailure;
+use crate::GroupId;
+use crate::code::UnopenedReason;
+use crate::topic::TopicFault;
+use crate::wire::PayloadError;
 
-/// Defines `LinkError` from a table of its fieldless variants.
-macro_rules! link_error {
-    ($($variant:ident, $text:literal, $means:literal, $advice:literal;)+) => {
-        /// A fatal error on one link. Further input on that link returns the same error.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        #[non_exhaustive]
-        pub enum LinkError {
-            $(#[doc = $means] #[doc = ""] #[doc = concat!("Action: ", $advice, ".")] $variant,)+
-            /// The peer sent invalid or non-canonical CBOR.
-            Cbor(CborFault),
-            /// This side refused the handshake.
-            Refused(HandshakeRefusal),
-            /// The station refused the handshake.
-            RefusedByStation(HandshakeRefusal),
-        }
-
-        impl LinkError {
-            /// All fieldless variants.
-            pub const PLAIN: &'static [Self] = &[$(Self::$variant,)+];
-
-            /// Returns the code sent in `goodbye.detail` (WIRE.md section 3).
-            pub const fn text(self) -> &'static str {
-                match self {
-                    $(Self::$variant => $text,)+
-                    Self::Cbor(fault) => fault.text(),
-                    Self::Refused(refusal) => refusal.text(),
-                    Self::RefusedByStation(_) => "refused_by_station",
-                }
-            }
-
-            /// Returns the error's meaning and the recommended action.
-            pub const fn explain(self) -> [&'static str; 2] {
-                match self {
-                    $(Self::$variant => [$means, $advice],)+
-                    Self::Cbor(_) => [
-                        "a frame's body is not canonical CBOR",
-                        "report a bug in the peer's implementation",
-                    ],
-                    Self::Refused(_) => ["this side refused the peer", "see the refusal"],
-                    Self::RefusedByStation(_) => ["the station refused this side", "see the refusal"],
-                }
-            }
-        }
-    };
+/// A refused call, with its argument returned to the caller.
+#[derive(Debug)]
+pub struct Refused<T> {
+    /// The reason for the refusal.
+    pub reason: Refusal,
+    /// The unchanged argument.
+    pub request: T,
 }
 
-link_error! {
-    BadField, "bad_field",
-        "a field has the wrong type or is out of range",
-        "report a bug in the peer's implementation";
-    BadKeyForm, "bad_key_form",
-        "the peer's key is not canonical or has small order",
-        "generate a new key for the peer";
-    BadVersion, "bad_version",
-        "a frame's version is not 1",
-        "update the older side";
-    FrameTimeout, "frame_timeout",
-        "a frame arrived too slowly, and was still incomplete after 30 s or more",
-        "reconnect";
-    FrameTooLarge, "frame_too_large",
-        "a frame exceeds the size limit that this side announced",
-        "report a bug in the peer's implementation";
-    HandshakeTimeout, "handshake_timeout",
-        "the handshake took longer than 30 s",
-        "check the address, then reconnect";
-    IdReused, "id_reused",
-        "a subscribe or publish id is not greater than all earlier ids",
-        "report a bug in the peer's implementation";
-    KeyMismatch, "key_mismatch",
-        "the peer used different keys for the transport and the link handshake",
-        "configure the peer with a single key";
-    LivenessLost, "liveness_lost",
-        "the peer missed two probes in a row, or one after this host was suspended",
-        "reconnect";
-    LocalNotAllowed, "local_not_allowed",
-        "the link has no channel binding, and local links are not allowed",
-        "use TLS, or allow local links";
-    MissingField, "missing_field",
-        "a frame lacks a required field",
-        "report a bug in the peer's implementation";
-    NoFrameType, "no_frame_type",
-        "a frame's `frame_type` is missing or not text",
-        "report a bug in the peer's implementation";
-    NodesOnly, "nodes_only",
-        "a station dialled without a raw public key, and such a link serves only nodes",
-        "let the peer use TLS with raw public keys";
-    NotAMap, "not_a_map",
-        "a frame's body is not a map",
-        "report a bug in the peer's implementation";
-    OwnLink, "own_link",
-        "both ends of the link use the same key",
-        "check the address, or give each its own key";
-    ProfileMismatch, "profile_mismatch",
-        "the peer uses a different signature profile",
-        "use the same profile on both sides";
-    ProofInvalid, "proof_invalid",
-        "the handshake proof is invalid: the connection is intercepted or the channel bindings differ",
-        "check the address and any proxy on the path";
-    SignerFailed, "signer_failed",
-        "this side's signer could not sign",
-        "check the device or service that holds the key";
-    UnexpectedFrame, "unexpected_frame",
-        "the peer sent a frame that is not allowed at this point",
-        "report a bug in the peer's implementation";
-    UnknownField, "unknown_field",
-        "a frame has an unknown field",
-        "report a bug in the peer's implementation";
-    UnknownId, "unknown_id",
-        "the peer referred to an id that this side never used",
-        "report a bug in the peer's implementation";
-    UnsupportedVersion, "unsupported_version",
-        "the peers have no protocol version in common",
-        "update the older side";
-    WriteStalled, "write_stalled",
-        "the peer read nothing for three probe intervals while output was waiting",
-        "check the peer";
-    WrongStation, "wrong_station",
-        "the station's id differs from the configured id",
-        "check the address and the expected id";
+impl<T> fmt::Display for Refused<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.reason.fmt(f)
+    }
 }
 
-impl LinkError {
-    /// Returns the general close reason (WIRE.md table 10.1).
-    pub const fn code(self) -> CloseReason {
+impl<T: fmt::Debug> core::error::Error for Refused<T> {}
+
+/// The reason a call was refused. A refused call changes nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Refusal {
+    /// The filter is invalid (WIRE.md section 7).
+    BadFilter(TopicFault),
+    /// The group's prefix is not a topic of at least two segments, or the request lies outside the
+    /// group's realm or prefix.
+    BadGroup,
+    /// No member can have the name in `Sources::Name` (WIRE.md section 12.4), or the client lacks
+    /// the realm's key, which signs the names.
+    BadName,
+    /// The organisation's name is not a single topic segment (WIRE.md section 7).
+    BadOrg,
+    /// The payload cannot be represented on the wire.
+    BadPayload(PayloadError),
+    /// The topic is invalid (WIRE.md section 7).
+    BadTopic(TopicFault),
+    /// The client or station is closed.
+    Closed,
+    /// The publication would start an epoch that is not yet persisted
+    /// (`ClientConfig::keep_epochs`). Persist a greater epoch, call `Client::epochs_kept` and
+    /// retry.
+    EpochNotKept {
+        /// The epoch that the publication would use.
+        epoch: u64,
+    },
+    /// The publication needs a new epoch, and none is left below 2^53. Check the wall clock and
+    /// `ClientConfig::last_epoch`, or use a new key.
+    EpochsExhausted,
+    /// The group's keys are unavailable. The client keeps requesting them and never falls back to
+    /// plaintext.
+    Group {
+        /// The affected group.
+        group: GroupId,
+        /// The reason the keys are unavailable.
+        reason: UnopenedReason,
+    },
+    /// The group's keys have not arrived yet. Retry after `Action::Keys`.
+    GroupPending {
+        /// The affected group.
+        group: GroupId,
+    },
+    /// The group's distributor restricts a prefix of the topic, so this group's keys must not seal
+    /// it. Publish through a group at or below that prefix.
+    GroupRestricted {
+        /// The affected group.
+        group: GroupId,
+        /// The number of segments in the longest such prefix.
+        segments: u8,
+    },
+    /// The list of publishers is empty. Name at least one, or use `Sources::Open`.
+    NoSources,
+    /// No station is connected. Retry when a link is up.
+    NoStation,
+    /// The publisher handle was ended or cancelled. Open a new one.
+    PublisherEnded,
+    /// The signer failed, for example because a secure element is unavailable.
+    Signer,
+    /// Topics that begin with `_` are reserved.
+    SystemTopic,
+    /// The publication exceeds the links' frame limit.
+    TooLarge {
+        /// The current maximum size of a publication, in bytes.
+        limit: u32,
+    },
+    /// The group limit in `ClientLimits` is reached. Leave a group or raise the limit.
+    TooManyGroups,
+    /// `ClientLimits::open_publishers` is reached. End a publisher or raise the limit.
+    TooManyPublishers,
+    /// `ClientLimits::subscriptions` is reached. Unsubscribe or raise the limit.
+    TooManySubscriptions,
+    /// The time to live exceeds one hour.
+    TtlTooLong,
+    /// The outbox makes tallies, so its facts cannot have a time to live. A replay would omit them.
+    TtlWithTallies,
+    /// The wall clock is not set, so the publication cannot be timestamped.
+    UnsetClock,
+    /// Too few links have room in their publish window. Retry after the next `Action::Settle`.
+    WouldBlock,
+    /// A subscription with [`until`](crate::Subscribe::until) starts after that time or with the
+    /// last values, keeps a position, or asks for tallies.
+    BadUntil,
+    /// A call has waited in vain for a group's keys, and this node's clock is over five minutes off
+    /// that of its stations. Correct the clocks. Only the calls that wait return this.
+    WrongClock,
+    /// The publication's [time to live](crate::Publish::ttl) has passed while it waited for a
+    /// station, keys or room. It was not sent.
+    Expired,
+    /// The client has a group in this realm, but none that covers the topic, so the payload would
+    /// leave in the clear. Correct the topic, or allow that with
+    /// [`ClientConfig::unsealed`](crate::ClientConfig::unsealed).
+    NotSealed,
+    /// A [job](crate::Publish::one) has waited for a free worker, and was not sent. Only the calls
+    /// that wait return this.
+    WorkersBusy {
+        /// Whether this node is one of those workers, and waits for the outcome of such a job.
+        waits_for_itself: bool,
+    },
+}
+
+impl Refusal {
+    /// Whether the same call may succeed later, once a link, room or a key has arrived.
+    pub const fn is_passing(self) -> bool {
         match self {
-            Self::HandshakeTimeout => CloseReason::HandshakeTimeout,
-            Self::LivenessLost => CloseReason::LivenessLost,
-            Self::WriteStalled => CloseReason::SlowReader,
-            Self::BadKeyForm
-            | Self::KeyMismatch
-            | Self::LocalNotAllowed
-            | Self::NodesOnly
-            | Self::OwnLink
-            | Self::ProfileMismatch
-            | Self::ProofInvalid
-            | Self::Refused(_)
-            | Self::RefusedByStation(_)
-            | Self::SignerFailed
-            | Self::UnsupportedVersion
-            | Self::WrongStation => CloseReason::Refused,
-            _ => CloseReason::ProtocolError,
-        }
-    }
-
-    /// Returns the refusal that a station sends when this error ends a handshake (WIRE.md table
-    /// 10.2).
-    pub const fn refusal(self) -> HandshakeRefusal {
-        match self {
-            Self::Refused(refusal) => refusal,
-            Self::UnsupportedVersion => HandshakeRefusal::UnsupportedVersion,
-            _ => HandshakeRefusal::NotAccepted,
+            Self::Group { reason, .. } => reason.is_passing(),
+            Self::GroupPending { .. }
+            | Self::NoStation
+            | Self::WorkersBusy { .. }
+            | Self::WouldBlock
+            | Self::WrongClock => true,
+            _ => false,
         }
     }
 }
 
-impl From<CborFault> for LinkError {
-    fn from(fault: CborFault) -> Self {
-        Self::Cbor(fault)
-    }
-}
-
-impl From<FrameFault> for LinkError {
-    fn from(_: FrameFault) -> Self {
-        Self::FrameTooLarge
-    }
-}
-
-impl fmt::Display for LinkError {
+impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::RefusedByStation(refusal) => write!(f, "refused by the station: {refusal}"),
-            Self::Refused(refusal) => write!(f, "refused by this side: {refusal}"),
-            other => f.write_str(other.text()),
+            Self::BadFilter(fault) => write!(f, "bad filter: {fault}"),
+            Self::BadGroup => f.write_str("bad group: use a prefix of two or more segments that covers the topic, in the same realm"),
+            Self::BadPayload(fault) => write!(f, "bad payload: {fault}"),
+            Self::BadTopic(fault) => write!(f, "bad topic: {fault}"),
+            Self::BadUntil => f.write_str("until needs an earlier start: use it with since, and without last, resume or complete"),
+            Self::Closed => f.write_str("already closed: create a new client or station"),
+            Self::EpochNotKept { epoch } => {
+                write!(f, "epoch {epoch} is not persisted: save it and call epochs_kept")
+            }
+            Self::EpochsExhausted => f.write_str("no epoch is left below 2^53: check the clock and the stored epoch, or use a new key"),
+            Self::Expired => f.write_str("expired: its ttl passed while it waited for a station, keys or room; publish it again if it still applies"),
+            Self::Group { group, reason } => {
+                write!(f, "no key for group {group}: {reason}")
+            }
+            Self::GroupPending { group } => {
+                write!(
+                    f,
+                    "the keys of group {group} have not arrived yet: retry later"
+                )
+            }
+            Self::GroupRestricted { segments, .. } => write!(
+                f,
+                "the distributor restricts the topic's first {segments} segments: publish through a group at or below that prefix, with the realm's grant"
+            ),
+            Self::BadName => f.write_str(
+                "cannot accept a publisher by name: write the name of its invitation, and trust the realm's key",
+            ),
+            Self::BadOrg => {
+                f.write_str("the name of an organisation must be one segment of a topic")
+            }
+            Self::NoSources => f.write_str("no sources: name publishers, or choose open"),
+            Self::NoStation => f.write_str("no station: no link is up; wait for one"),
+            Self::NotSealed => f.write_str("not_sealed: the topic is outside the node's groups; correct it, or allow plaintext there with the setting unsealed"),
+            Self::PublisherEnded => f.write_str("the publisher was ended: open another"),
+            Self::Signer => f.write_str("the signer failed: check it and retry"),
+            Self::SystemTopic => {
+                f.write_str("topics that begin with _ are reserved: choose another")
+            }
+            Self::TooLarge { limit } => {
+                write!(f, "too large: at most {limit} bytes; publish a smaller payload")
+            }
+            Self::TooManyGroups => f.write_str("too many groups: leave one, or raise the limit"),
+            Self::TooManyPublishers => {
+                f.write_str("too many open publishers: end one, or raise the limit")
+            }
+            Self::TooManySubscriptions => {
+                f.write_str("too many subscriptions: end one, or raise the limit")
+            }
+            Self::TtlTooLong => f.write_str("ttl too long: at most one hour"),
+            Self::TtlWithTallies => f.write_str("an outbox with tallies takes no ttl, because a replay would omit the fact: leave it out"),
+            Self::UnsetClock => f.write_str("the wall clock was never set: set it"),
+            Self::WorkersBusy { waits_for_itself } => f.write_str(match waits_for_itself {
+                true => "all workers are busy, and this node is one of them: use submit instead of send for jobs to its own pool",
+                false => "all workers are busy: add workers, or send fewer jobs",
+            }),
+            Self::WouldBlock => {
+                f.write_str("the publish windows are full: try again after the next answer")
+            }
+            Self::WrongClock => f.write_str("cannot get the group's keys: this host's clock is over five minutes off that of its station (wrong_clock); correct the clocks"),
         }
     }
 }
 
-impl core::error::Error for LinkError {}
+impl core::error::Error for Refusal {}
+
+/// A bug in the caller. The call changed nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Misuse {
+    /// The handle is stale or belongs to another client or station.
+    DeadHandle,
+    /// The position cannot be committed now. Either the fact is not the last one delivered, a
+    /// notice or late fact must be read first, or the queue is full with more facts waiting.
+    NotCommittable,
+    /// The subscription was created without `committing` or `resume_from`. An endpoint also
+    /// returns this for one that is not ordered or does not pause when full.
+    NotCommitting,
+    /// The link uses `Binding::Local`, but `allow_local` is off.
+    LocalNotAllowed,
+    /// The link event does not match a pending `Action::Dial`.
+    NotDialled,
+    /// The link limit is reached. Close this connection.
+    TooManyLinks,
+    /// The answer's kind does not match the question, which stays open.
+    WrongAnswer,
+}
+
+impl fmt::Display for Misuse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::DeadHandle => "the handle is no longer valid",
+            Self::NotCommittable => {
+                "cannot commit here: read the pending items, then commit the last fact"
+            }
+            Self::NotCommitting => {
+                "cannot commit: create the subscription with `committing`; an endpoint also needs `Mode::Ordered` and `OnFull::Pause`"
+            }
+            Self::LocalNotAllowed => "local links are not allowed by the configuration",
+            Self::NotDialled => "that station was not dialled",
+            Self::TooManyLinks => "too many links",
+            Self::WrongAnswer => "the answer does not match the kind of question",
+        })
+    }
+}
+
+impl core::error::Error for Misuse {}
+
+/// An invalid or contradictory setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ConfigError {
+    /// The setting's name.
+    pub setting: &'static str,
+    /// The requirement that the setting violates.
+    pub must: &'static str,
+}
+
+impl fmt::Display for ConfigError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: must be {}", self.setting, self.must)
+    }
+}
+
+impl core::error::Error for ConfigError {}

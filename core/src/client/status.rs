@@ -6,8 +6,6 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::StationRef;
-use crate::api::error::LinkError;
 use crate::base::time::{Duration, Instant, WallMs};
 use crate::code::{
     CloseReason, DropReason, PublishRefusal, SealPolicy, SourceRefusal, UnopenedReason,
@@ -15,6 +13,7 @@ use crate::code::{
 use crate::diagnostic::FaultCounts;
 use crate::keyring::KeyringStats;
 use crate::link::ProbeCounts;
+use crate::{LinkError, StationRef};
 use crate::{LinkId, NodeId, RealmId};
 
 /// The state of the link to a station.

@@ -25,13 +25,13 @@ use alloc::vec::Vec;
 use super::backoff::Backoff;
 use super::connection::Ending;
 use super::growth::{Growth, LONGEST, SUCCESS};
-use crate::DialFailure;
 use crate::api::action::Action;
-use crate::api::error::{LinkError, Misuse};
+use crate::api::error::Misuse;
 use crate::base::deadlines::Deadlines;
 use crate::base::rng::Seed;
 use crate::base::time::{Duration, Instant, Now};
 use crate::code::{CloseReason, HandshakeRefusal};
+use crate::{DialFailure, LinkError};
 use crate::{LinkId, NodeId, StationRef};
 
 /// How long a driver may take to report the result of a dial. This covers a slow DNS lookup, the

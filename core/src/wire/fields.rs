@@ -6,12 +6,11 @@ use super::cbor::{Entries, Value};
 use super::frames::{History, Pace, Position, ResumeOutcome, Role, Route, Via};
 use super::framing::{MAX_MAX_FRAME, MIN_MAX_FRAME};
 use super::publication::NUMBER_LIMIT;
-use crate::api::error::LinkError;
 use crate::code::{
     CloseReason, HandshakeRefusal, OutcomeCode, PublishRefusal, RecordRefusal, ResumeCode,
     SkipReason, SubscribeRefusal,
 };
-use crate::{RunId, WallMs};
+use crate::{LinkError, RunId, WallMs};
 
 /// The most unreported ranges in the saved position of a lane (WIRE.md section 11).
 pub(crate) const MAX_UNREPORTED: usize = 16;

@@ -18,9 +18,8 @@ use super::cbor::Strict;
 use super::frames::{Event, Frame, Publish, Published, PublishedRun};
 use super::object::{signature_id, write_batch_signature, write_front};
 use super::publication::NUMBER_LIMIT;
-use crate::PublicationHash;
-use crate::api::error::LinkError;
 use crate::crypto::hash_all;
+use crate::{LinkError, PublicationHash};
 
 /// The number of parts into which a sender cuts each `tbs`.
 const PARTS: usize = 8;

@@ -9,9 +9,8 @@
 //! another link has used the buffer meanwhile, the run is expanded again. An invalid run gives a
 //! `LinkError`.
 
-use crate::LinkId;
-use crate::api::error::LinkError;
 use crate::wire::{Frame, Identity, Proof, Run};
+use crate::{LinkError, LinkId};
 
 /// Larger buffers are freed after their run, in bytes.
 const RETAINED_BYTES: usize = 256 * 1024;

@@ -14,7 +14,7 @@ use alloc::collections::VecDeque;
 use super::runs::{OpenRun, Runs};
 use super::{Connection, Ending, NextFrame};
 use crate::api::action::{Action, Intake, Ready};
-use crate::api::error::{LinkError, Misuse};
+use crate::api::error::Misuse;
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Instant, Now};
 use crate::code::CloseReason;
@@ -22,7 +22,7 @@ use crate::collections::arena::Arena;
 use crate::link::{Binding, Link, LinkSettings};
 use crate::wire::Frame;
 use crate::wire::capability::{FLOW_CONTROL, SLOW_LINKS};
-use crate::{LinkId, NodeId};
+use crate::{LinkError, LinkId, NodeId};
 
 /// Per-connection state that has an output queue of its own.
 pub(crate) trait PendingOutput {

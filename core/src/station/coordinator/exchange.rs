@@ -15,13 +15,12 @@ use alloc::vec::Vec;
 use super::Station;
 use super::submission::{PeerOutcome, Submission};
 use crate::api::action::Intake;
-use crate::api::error::LinkError;
 use crate::base::time::Now;
 use crate::code::{DiagnosticCode, PublishRefusal, SubscribeRefusal};
 use crate::station::logs::FrameResult;
 use crate::station::mesh::log_request_id;
 use crate::wire::{self, Frame, Freshness, Proof, SubscribePaced, Via, capability};
-use crate::{LinkId, NodeId, RealmId, StationRef};
+use crate::{LinkError, LinkId, NodeId, RealmId, StationRef};
 
 impl Station {
     /// Asks a peer for its log of a kept realm, or falls back to its feed.

@@ -9,13 +9,12 @@
 //! only half of the budget. Beyond that, the slowest link ends with `FrameTimeout`. So does a link
 //! that holds budget and is paused for `MAX_STALL`.
 
-use crate::LinkId;
-use crate::api::error::LinkError;
 use crate::api::limits::MemoryReport;
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant, soonest};
 use crate::collections::btree::BTreeMap;
 use crate::link::stall::FRAME_TIMEOUT;
+use crate::{LinkError, LinkId};
 
 /// The bytes of each frame that need no budget.
 const FREE_BYTES: usize = 64 * 1024;

@@ -16,14 +16,13 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::FEED_ID;
-use crate::RunId;
-use crate::api::error::LinkError;
 use crate::api::limits::StationLimits;
 use crate::ring::HeapRing;
 use crate::station::types::EventReader;
 use crate::wire::{
     Frame, Position, Progress, ResumeOutcome, RunWriter, Subscribed, Via, event_head,
 };
+use crate::{LinkError, RunId};
 
 /// The backlog at which the station warns, as a share of the ring. It leaves time to act. The
 /// warning ends below half of this.

@@ -21,12 +21,11 @@ use super::exchange::Exchange;
 use super::feed::Feed;
 use super::reader::FeedReader;
 use super::{FEED_ID, MeshEvent, PeerLinks};
-use crate::api::error::LinkError;
 use crate::api::limits::StationLimits;
 use crate::base::time::{Duration, Instant, Now};
 use crate::station::types::{ClaimOptions, Demand, FilterKey, Hole, nears_limit};
 use crate::wire::{Event, Frame, InterestAck, Position, Progress, ResumeOutcome, Subscribed};
-use crate::{LinkId, NodeId, RunId, StationRef};
+use crate::{LinkError, LinkId, NodeId, RunId, StationRef};
 
 /// How long a feed outlives its link, and how long subscribers wait for a replay without a notice.
 const OUTAGE_LIMIT: Duration = Duration::from_secs(120);

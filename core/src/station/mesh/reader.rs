@@ -11,7 +11,7 @@
 //! caller reports a gap since the horizon. An offset that goes back, or an answer without a
 //! `feed_sync`, ends the link.
 
-use crate::api::error::LinkError;
+use crate::LinkError;
 use crate::base::time::{Duration, Instant, Now};
 use crate::wire::{Frame, Position, ResumeOutcome, Subscribed};
 

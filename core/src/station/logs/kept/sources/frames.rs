@@ -12,12 +12,11 @@
 //! to the peer's live feed. An unexpected frame, or an offset that does not rise, is a `LinkError`.
 
 use super::{EVERYTHING, Peer, Sources};
-use crate::api::error::LinkError;
 use crate::base::time::Now;
 use crate::code::SubscribeRefusal;
 use crate::station::logs::kept::format::{PeerOrigin, Source, Standing};
 use crate::wire::{Frame, Freshness, ResumeOutcome};
-use crate::{NodeId, WallMs};
+use crate::{LinkError, NodeId, WallMs};
 
 /// A peer raises the floor every 10 s. With an older floor than this, the station is catching up.
 const MAX_LAG_MS: u64 = 30_000;
