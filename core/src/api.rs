@@ -1,14 +1,12 @@
 //! The public types that callers pass to a client or a station, and those that they get back.
 //!
 //! They are plain values that several parts of the core share: requests, deliveries, notices,
-//! outcomes, errors and limits.
+//! outcomes and limits.
 
 #[cfg(feature = "alloc")]
 pub(crate) mod action;
 #[cfg(feature = "alloc")]
 pub(crate) mod delivery;
-#[cfg(feature = "alloc")]
-pub(crate) mod error;
 // The limits of verdicts need these sizes without an allocator too.
 #[path = "api/limits/fleet.rs"]
 pub(crate) mod fleet;

@@ -26,12 +26,11 @@ use super::backoff::Backoff;
 use super::connection::Ending;
 use super::growth::{Growth, LONGEST, SUCCESS};
 use crate::api::action::Action;
-use crate::api::error::Misuse;
 use crate::base::deadlines::Deadlines;
 use crate::base::rng::Seed;
 use crate::base::time::{Duration, Instant, Now};
 use crate::code::{CloseReason, HandshakeRefusal};
-use crate::{DialFailure, LinkError};
+use crate::{DialFailure, LinkError, Misuse};
 use crate::{LinkId, NodeId, StationRef};
 
 /// How long a driver may take to report the result of a dial. This covers a slow DNS lookup, the

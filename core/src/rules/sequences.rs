@@ -19,11 +19,10 @@
 use alloc::borrow::ToOwned;
 use alloc::string::String;
 
-use crate::RealmId;
-use crate::api::error::Refusal;
 use crate::base::time::WallMs;
 use crate::collections::btree::BTreeMap;
 use crate::collections::name_map::NameMap;
+use crate::{RealmId, Refusal};
 
 /// A block serves until the clock is this many microseconds past its end.
 const BLOCK_LIFE: u64 = 1_000_000;

@@ -16,7 +16,6 @@ use super::signing::{Outgoing, sign_draft};
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Publishing, SendContext};
 use crate::api::action::Outcome;
-use crate::api::error::Refusal;
 use crate::api::request::Publish;
 use crate::base::time::{Now, WallMs};
 use crate::client::config::{Batches, ClientConfig};
@@ -26,7 +25,7 @@ use crate::journal::record;
 use crate::rules::resend;
 use crate::rules::sequences::SequenceNumber;
 use crate::wire::{Body, DEFAULT_MAX_FRAME, Draft, MAX_HEAD, Route};
-use crate::{NodeId, Ticket};
+use crate::{NodeId, Refusal, Ticket};
 
 /// The largest payload to which `ClientLimits::batch_window` applies.
 pub(super) const SMALL_PAYLOAD: usize = 16 * 1024;

@@ -18,8 +18,6 @@ use super::send::{Departure, SMALL_PAYLOAD, SealingKey, draft, limit_without_lin
 use super::signing::{Outgoing, sign_draft};
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Publishing, SendContext};
-use crate::NodeId;
-use crate::api::error::Refusal;
 use crate::api::request::Publish;
 use crate::base::time::WallMs;
 use crate::client::batch::PendingBatch;
@@ -28,6 +26,7 @@ use crate::client::types::{Numbered, Settled, StoredPublication};
 use crate::crypto::Seal;
 use crate::rules::sequences::SequenceNumber;
 use crate::wire::{NUMBER_LIMIT, Object, Route};
+use crate::{NodeId, Refusal};
 
 /// The outcomes that the outbox has not taken yet. Its window limits their number.
 #[derive(Debug, Default)]

@@ -6,9 +6,8 @@
 
 use alloc::vec::Vec;
 
-use crate::SubscriptionId;
 use crate::api::delivery::Delivery;
-use crate::api::error::Misuse;
+use crate::{Misuse, SubscriptionId};
 
 #[derive(Debug)]
 pub(super) struct LastPosition {

@@ -14,7 +14,6 @@ use alloc::collections::VecDeque;
 use super::runs::{OpenRun, Runs};
 use super::{Connection, Ending, NextFrame};
 use crate::api::action::{Action, Intake, Ready};
-use crate::api::error::Misuse;
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Instant, Now};
 use crate::code::CloseReason;
@@ -22,7 +21,7 @@ use crate::collections::arena::Arena;
 use crate::link::{Binding, Link, LinkSettings};
 use crate::wire::Frame;
 use crate::wire::capability::{FLOW_CONTROL, SLOW_LINKS};
-use crate::{LinkError, LinkId, NodeId};
+use crate::{LinkError, LinkId, Misuse, NodeId};
 
 /// Per-connection state that has an output queue of its own.
 pub(crate) trait PendingOutput {

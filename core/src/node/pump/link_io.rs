@@ -11,10 +11,9 @@ use alloc::vec::Vec;
 use bytes::{Bytes, BytesMut};
 
 use crate::api::action::{Action, COPIED_BODY, Intake, LinkEvent, Transmit, Turn};
-use crate::api::error::Misuse;
 use crate::base::time::{Instant, Now};
 use crate::code::CloseReason;
-use crate::{Client, LinkError, LinkId, Station};
+use crate::{Client, LinkError, LinkId, Misuse, Station};
 
 /// The methods that a driver calls on both [`Client`] and [`Station`].
 pub trait Machine {

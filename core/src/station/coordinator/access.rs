@@ -11,12 +11,11 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::Checked;
-use crate::api::error::ConfigError;
 use crate::base::time::Now;
 use crate::code::{DiagnosticCode, PublishRefusal};
 use crate::station::records::{AccessRules, Wanted};
 use crate::wire::{Frame, Publication, capability};
-use crate::{LinkId, NodeId};
+use crate::{ConfigError, LinkId, NodeId};
 
 impl Station {
     /// Replaces the access rules, and withdraws the subscriptions that they do not allow. Returns

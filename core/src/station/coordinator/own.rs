@@ -9,12 +9,12 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::publish::Admitted;
-use crate::api::error::{Refusal, Refused};
 use crate::api::request::Publish;
 use crate::base::time::Now;
 use crate::code::PublishRefusal;
 use crate::topic;
 use crate::wire::{self, Body, Draft, PayloadError, Publication, Via};
+use crate::{Refusal, Refused};
 
 impl Station {
     /// Publishes under the station's own identity, and returns the number of subscriptions reached.

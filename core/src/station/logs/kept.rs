@@ -60,7 +60,6 @@ use self::value_quota::ValueQuota;
 use super::doubt::Doubt;
 use super::effect::Effect;
 use super::usage::Usage;
-use crate::api::error::ConfigError;
 use crate::base::rng::Entropy;
 use crate::base::settled_clock::EXPIRY_HELD;
 use crate::base::time::{Duration, Instant, Now, soonest};
@@ -68,7 +67,7 @@ use crate::code::DiagnosticCode::{ClockJumped, DeliveryGap, DeliveryInterrupted}
 use crate::station::types::{CursorId, new_run_id};
 use crate::store::{Contents, Event, Extent, KeptRealm, KeptValues, Read, Request, Retention};
 use crate::wire::{Freshness, NUMBER_LIMIT};
-use crate::{RealmId, WallMs};
+use crate::{ConfigError, RealmId, WallMs};
 
 /// Publishers wait while this many bytes wait for the next commit.
 const MAX_COMMIT: usize = 4 << 20;
