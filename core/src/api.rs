@@ -7,9 +7,6 @@
 pub(crate) mod action;
 #[cfg(feature = "alloc")]
 pub(crate) mod delivery;
-// The limits of verdicts need these sizes without an allocator too.
-#[path = "api/limits/fleet.rs"]
-pub(crate) mod fleet;
 #[cfg(feature = "alloc")]
 pub(crate) mod limits;
 #[cfg(feature = "alloc")]

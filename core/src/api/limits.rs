@@ -11,7 +11,7 @@ pub(crate) use self::client::{
     BURST_ENTRIES, CLEAR_SPANS, DISCARDED_SPANS, RECORD_REQUEST_BYTES, RECORD_REQUESTS,
 };
 pub use self::station::StationLimits;
-pub(crate) use super::fleet;
+pub(crate) use crate::base::fleet;
 use crate::inbound::dedup::SHARES;
 
 /// The largest limit on a count. Indexes have 32 bits, and tables allocate up to twice the limit.

@@ -6,7 +6,7 @@
 
 use core::fmt;
 
-use crate::api::fleet::{MEMBERS, room_for};
+use crate::base::fleet::{MEMBERS, room_for};
 
 /// The maximum of every duration: one day.
 const LONGEST_MS: u64 = 86_400_000;
