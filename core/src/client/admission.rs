@@ -62,9 +62,9 @@ use crate::{AskId, LinkId, NodeId, Notice, SubscriptionId};
 /// reader that starts on a large fleet would otherwise read far ahead of its lookups.
 const MAX_SPARED: usize = 2048;
 
-/// The readers that do not get a fact at once.
+/// The result of `decide`, which names the readers that do not get a fact at once.
 #[derive(Debug, Default)]
-pub(super) struct Withheld {
+pub(super) struct Ruling {
     pub(super) rejected: Vec<(SubscriptionId, Rejection)>,
     pub(super) waiting: Waiting,
     /// The lookups that the caller must start.
@@ -304,22 +304,22 @@ impl Admission {
         date: WallMs,
         readers: &mut Vec<SubscriptionId>,
         knows: impl Fn(SubscriptionId) -> bool,
-    ) -> Withheld {
-        let mut withheld = Withheld::default();
+    ) -> Ruling {
+        let mut ruling = Ruling::default();
         self.decisions.clear();
         readers.retain(|&reader| {
             let key = (reader, publisher);
             let wait = match self.holds.get(key) {
                 // A later fact must not overtake those in the hold.
                 Some(hold) => self.join_hold(key, hold.standing),
-                None => match self.judge(now, key, link, Some(date), &mut withheld.lookups) {
+                None => match self.judge(now, key, link, Some(date), &mut ruling.lookups) {
                     None => return true,
                     Some(Judgement {
                         decision: Decision::Admit(_),
                         ..
                     }) => match self.check_term(key, date) {
                         Ok(term) => {
-                            withheld.term = term.or_else(|| withheld.term.take());
+                            ruling.term = term.or_else(|| ruling.term.take());
                             return true;
                         }
                         Err(reason) => Err(Rejection::Refused(reason)),
@@ -333,12 +333,12 @@ impl Admission {
                 },
             };
             match wait {
-                Ok(wait) => withheld.waiting.entry(wait).or_default().push(reader),
-                Err(rejection) => withheld.rejected.push((reader, rejection)),
+                Ok(wait) => ruling.waiting.entry(wait).or_default().push(reader),
+                Err(rejection) => ruling.rejected.push((reader, rejection)),
             }
             false
         });
-        withheld
+        ruling
     }
 
     /// Checks the date of an admitted publisher's fact. Returns the term, if the reader has one.
