@@ -5,7 +5,7 @@ mod property;
 mod rules;
 
 use tidings::code::{CloseReason, OutcomeCode, PublishRefusal};
-use tidings::internal::node::{LineEvent, Mode, Offered};
+use tidings::internal::node::{CallKind, LineEvent, Offered};
 use tidings::wire::{Body, Frame, Phase, Publication, Published, capability};
 use tidings::{
     Client, ClientLimits, Intake, LinkEvent, LinkState, Now, Publish, Refusal, StationRef,
@@ -67,8 +67,8 @@ impl Driver {
         self.unanswered.clear();
     }
 
-    fn line_up(&mut self, request: Publish, mode: Mode) -> Result<Offered, Refusal> {
-        let offered = self.client.line_up(self.now(), request, mode);
+    fn line_up(&mut self, request: Publish, kind: CallKind) -> Result<Offered, Refusal> {
+        let offered = self.client.line_up(self.now(), request, kind);
         offered.map_err(|refused| refused.reason)
     }
 

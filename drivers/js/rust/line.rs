@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use tidings::endpoint::Endpoint;
 use tidings::internal::endpoint::Plumbing as _;
-use tidings::internal::node::{LineEvent, Mode, Offered, Op};
+use tidings::internal::node::{CallKind, LineEvent, Offered, Op};
 use tidings::{Accepted, Now, Outcome, Publish, Refusal, Ticket};
 use tidings_common::NodeError;
 use tidings_common::node::line::Warning;
@@ -27,7 +27,7 @@ pub(crate) struct Calls {
 }
 
 enum News {
-    Refused(Op, Mode, Refusal),
+    Refused(Op, CallKind, Refusal),
     Settled(Op, Outcome),
     Submitted(Op),
     Warning(Warning),
@@ -45,12 +45,12 @@ impl Calls {
                 }
                 LineEvent::Finished(0) => continue,
                 LineEvent::Finished(count) => News::Warning(Warning::Unanswered(count)),
-                LineEvent::Left(op, Mode::Send, Ok(ticket)) => {
+                LineEvent::Left(op, CallKind::Send, Ok(ticket)) => {
                     self.sent.insert(ticket, op);
                     continue;
                 }
                 LineEvent::Left(op, _, Ok(_)) => News::Submitted(op),
-                LineEvent::Left(op, mode, Err(refused)) => News::Refused(op, mode, refused.reason),
+                LineEvent::Left(op, kind, Err(refused)) => News::Refused(op, kind, refused.reason),
                 LineEvent::Stalled(cause, limit) => News::Warning(Warning::Stalled(cause, limit)),
             });
         }
@@ -65,14 +65,14 @@ impl Calls {
 
 impl Driver {
     /// Hands a request to the line. Returns the number of the call, unless it has its result.
-    pub(crate) fn line_up(&self, request: Publish, mode: Mode) -> Result<Option<f64>, Failure> {
+    pub(crate) fn line_up(&self, request: Publish, kind: CallKind) -> Result<Option<f64>, Failure> {
         let (request, now) = (steps::for_line(self, request)?, self.now());
         let mut state = self.lock();
         state.hold_line_for_renewal();
         let client = state.endpoint.client_mut();
-        let (offered, failed) = (client.line_up(now, request, mode), client.submissions().1);
+        let (offered, failed) = (client.line_up(now, request, kind), client.submissions().1);
         let waiting = offered.map(|offered| match offered {
-            Offered::Taken(op, ticket) if mode == Mode::Send => {
+            Offered::Taken(op, ticket) if kind == CallKind::Send => {
                 state.calls.sent.insert(ticket, op);
                 Some(op)
             }
@@ -80,10 +80,10 @@ impl Driver {
             Offered::Kept(_) | Offered::Taken(..) => None,
         });
         drop(state);
-        if mode.is_flushed() {
+        if kind.is_flushed() {
             steps::log_failures(self, failed.map(|it| (it, now.mono)));
         }
-        let waiting = waiting.map_err(|refused| steps::line_error(self, mode, refused.reason))?;
+        let waiting = waiting.map_err(|refused| steps::line_error(self, kind, refused.reason))?;
         Ok(waiting.map(number))
     }
 
@@ -115,8 +115,8 @@ impl Driver {
             let (op, result) = match news {
                 // TypeScript has the error of its store.
                 News::Refused(op, _, Refusal::EpochNotKept { .. }) => (op, Err(JsValue::NULL)),
-                News::Refused(op, mode, why) => {
-                    (op, Err(error(steps::line_error(self, mode, why))))
+                News::Refused(op, kind, why) => {
+                    (op, Err(error(steps::line_error(self, kind, why))))
                 }
                 News::Settled(op, outcome) => match outcome.accepted() {
                     Ok(Accepted::Routed { subscribers }) => (op, Ok((subscribers as f64).into())),

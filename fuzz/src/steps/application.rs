@@ -2,7 +2,7 @@
 //! They take the place of most pings.
 
 use tidings::code::SkipReason;
-use tidings::internal::node::Mode;
+use tidings::internal::node::CallKind;
 use tidings::wire::{Frame, PresencePage, Skipped};
 use tidings::{Duration, Publish, Sources};
 
@@ -14,12 +14,12 @@ use crate::models::restored_gaps::LOST_ENTRIES;
 use crate::steps::calls::{self, from_end};
 use crate::steps::common::{GUARDED, TOPICS, link};
 
-const MODES: [Mode; 5] = [
-    Mode::Send,
-    Mode::Submit,
-    Mode::SubmitNow,
-    Mode::Queue,
-    Mode::Enqueue,
+const CALL_KINDS: [CallKind; 5] = [
+    CallKind::Send,
+    CallKind::Submit,
+    CallKind::SubmitNow,
+    CallKind::Queue,
+    CallKind::Enqueue,
 ];
 const AGES_MS: [u64; 4] = [0, 5_000, 60_000, 1 << 52];
 
@@ -106,7 +106,7 @@ fn line(harness: &mut Harness<'_>, [a, b, c]: [u8; 3]) -> Option<()> {
     match a % 8 {
         5 | 6 => line.withdraw(client, from_end(line.calls(), b)?)?,
         7 => client.hold_line(b % 2 == 1),
-        mode => {
+        index => {
             let mut request = Publish::raw(realm(), topic, line.next_payload());
             if b & 32 != 0 {
                 request = request.one();
@@ -114,7 +114,7 @@ fn line(harness: &mut Harness<'_>, [a, b, c]: [u8; 3]) -> Option<()> {
             if c % 2 == 1 {
                 request = request.ttl(Duration::from_secs(c.into()));
             }
-            let offered = client.line_up(now, request, MODES[usize::from(mode)]);
+            let offered = client.line_up(now, request, CALL_KINDS[usize::from(index)]);
             line.called(topic, needs_seal, &offered);
         }
     }

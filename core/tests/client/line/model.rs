@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use tidings::code::PublishRefusal;
-use tidings::internal::node::Mode;
+use tidings::internal::node::CallKind;
 use tidings::{Outcome, Refusal};
 
 use super::{KEPT_JOBS, RESEND};
@@ -22,7 +22,7 @@ const WITHOUT_LINK: u64 = 4750;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Call {
-    pub(super) mode: Mode,
+    pub(super) kind: CallKind,
     pub(super) topic: usize,
     pub(super) is_job: bool,
     pub(super) ttl: Option<u64>,
@@ -35,11 +35,14 @@ impl Call {
     }
 
     pub(super) fn has_caller(self) -> bool {
-        matches!(self.mode, Mode::Enqueue | Mode::Send | Mode::Submit)
+        matches!(
+            self.kind,
+            CallKind::Enqueue | CallKind::Send | CallKind::Submit
+        )
     }
 
     pub(super) fn is_submission(self) -> bool {
-        matches!(self.mode, Mode::Submit | Mode::SubmitNow)
+        matches!(self.kind, CallKind::Submit | CallKind::SubmitNow)
     }
 }
 
@@ -80,7 +83,7 @@ struct Finish {
     is_delayed: bool,
     began_at: u64,
     resumed_at: u64,
-    /// When the line has last had a call in `Mode::Queue`.
+    /// When the line has last had a call in `CallKind::Queue`.
     queued_at: u64,
     has_ended: bool,
 }
@@ -129,14 +132,14 @@ impl Model {
         let is_ahead = |it: &Entry| is_due || !it.call.is_job || it.call.lane() == call.lane();
         let is_next = !self.is_held && !self.waiting.iter().any(is_ahead) && self.has_room(call);
         let is_kept = |it: &&Entry| !it.call.has_caller() && it.call.is_job == call.is_job;
-        let limit = match call.mode {
+        let limit = match call.kind {
             _ if call.is_job => KEPT_JOBS,
-            Mode::Queue => 256,
+            CallKind::Queue => 256,
             _ => self.window,
         };
         let may_keep = self.waiting.iter().filter(is_kept).count() < limit;
-        if call.is_job && call.mode == Mode::Submit && may_keep {
-            call.mode = Mode::SubmitNow;
+        if call.is_job && call.kind == CallKind::Submit && may_keep {
+            call.kind = CallKind::SubmitNow;
         }
         let entry = Entry {
             label,
@@ -154,8 +157,8 @@ impl Model {
             return Reply::Refused(Refusal::WouldBlock);
         }
         self.waiting.push(entry);
-        match call.mode {
-            Mode::SubmitNow => Reply::Kept,
+        match call.kind {
+            CallKind::SubmitNow => Reply::Kept,
             _ => Reply::Waiting,
         }
     }
@@ -276,7 +279,7 @@ impl Model {
             }
             if self.has_room(call) {
                 self.publish(entry);
-                if call.mode != Mode::SubmitNow {
+                if call.kind != CallKind::SubmitNow {
                     self.seen.left.push((entry.label, Ok(())));
                 }
                 if !call.is_job {
@@ -317,7 +320,10 @@ impl Model {
     /// The default limit counts from the last progress, and not while an endpoint's calls wait.
     /// If the last of those leaves without progress, the client may count its wait or not.
     fn is_over(&self, finish: &mut Finish, client_has_ended: bool) -> bool {
-        let has_queued = self.waiting.iter().any(|it| it.call.mode == Mode::Queue);
+        let has_queued = self
+            .waiting
+            .iter()
+            .any(|it| it.call.kind == CallKind::Queue);
         if has_queued {
             finish.queued_at = self.now;
         }
@@ -334,9 +340,9 @@ impl Model {
     fn is_done(&self, finish: &Finish) -> bool {
         let may_get_link =
             self.unanswered.is_some() || self.now < finish.began_at.max(self.cut_at) + WITHOUT_LINK;
-        let is_awaited = |it: &Entry| match it.call.mode {
-            Mode::Queue | Mode::Submit | Mode::SubmitNow => true,
-            Mode::Enqueue | Mode::Send => may_get_link && !it.is_abandoned,
+        let is_awaited = |it: &Entry| match it.call.kind {
+            CallKind::Queue | CallKind::Submit | CallKind::SubmitNow => true,
+            CallKind::Enqueue | CallKind::Send => may_get_link && !it.is_abandoned,
         };
         !finish.is_delayed && !self.waiting.iter().chain(&self.open).any(is_awaited)
     }
@@ -354,8 +360,8 @@ impl Model {
     }
 
     fn fail(&mut self, entry: Entry, reason: Refusal) {
-        match entry.call.mode {
-            Mode::SubmitNow => self.refused += 1,
+        match entry.call.kind {
+            CallKind::SubmitNow => self.refused += 1,
             _ => self.seen.left.push((entry.label, Err(reason))),
         }
     }

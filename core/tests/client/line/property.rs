@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use tidings::internal::node::{FinishPhase, LineEvent, Mode, Offered, Op};
+use tidings::internal::node::{CallKind, FinishPhase, LineEvent, Offered, Op};
 use tidings::{Action, Ticket};
 
 use super::model::{Call, Model, Reply, Seen};
@@ -41,11 +41,11 @@ enum Change {
 }
 
 fn call() -> impl Strategy<Value = Call> {
-    use Mode::{Enqueue, Queue, Send, Submit, SubmitNow};
-    let mode = prop::sample::select(&[Enqueue, Queue, Send, Submit, SubmitNow][..]);
+    use CallKind::{Enqueue, Queue, Send, Submit, SubmitNow};
+    let kind = prop::sample::select(&[Enqueue, Queue, Send, Submit, SubmitNow][..]);
     let ttl = prop::option::weighted(0.2, prop::sample::select(&[1000, 4000, 45_000][..]));
-    (mode, 0..2usize, any::<bool>(), ttl).prop_map(|(mode, topic, is_job, ttl)| Call {
-        mode,
+    (kind, 0..2usize, any::<bool>(), ttl).prop_map(|(kind, topic, is_job, ttl)| Call {
+        kind,
         topic,
         is_job,
         ttl,
@@ -134,7 +134,8 @@ impl Run {
                 call.into_iter().for_each(|call| self.call(call, is_due));
             }
             Step::Abandon(pick) => {
-                let sends = (self.model.open.iter_mut()).filter(|it| it.call.mode == Mode::Send);
+                let sends =
+                    (self.model.open.iter_mut()).filter(|it| it.call.kind == CallKind::Send);
                 if let Some(send) = choose(sends, pick) {
                     send.is_abandoned = true;
                     client.abandon(self.calls[send.label].ticket.unwrap());
@@ -169,7 +170,7 @@ impl Run {
         if let Some(ttl) = call.ttl {
             request = request.ttl(ms(ttl));
         }
-        let (reply, op, ticket) = match self.driver.line_up(request, call.mode) {
+        let (reply, op, ticket) = match self.driver.line_up(request, call.kind) {
             Ok(Offered::Taken(op, ticket)) => (Reply::Taken, Some(op), Some(ticket)),
             Ok(Offered::Waiting(op)) => (Reply::Waiting, Some(op), None),
             Ok(Offered::Kept(op)) => (Reply::Kept, Some(op), None),

@@ -1,6 +1,6 @@
 //! Single rules of the line and of `finish`.
 
-use tidings::internal::node::{LineEvent, Mode, Offered};
+use tidings::internal::node::{CallKind, LineEvent, Offered};
 use tidings::{Duration, Publish, Refusal};
 
 use super::{Driver, RESEND, labelled};
@@ -34,8 +34,8 @@ impl Driver {
     }
 
     /// Makes a call that must not be refused, and runs the timers.
-    fn call(&mut self, request: Publish, mode: Mode) {
-        self.line_up(request, mode).unwrap();
+    fn call(&mut self, request: Publish, kind: CallKind) {
+        self.line_up(request, kind).unwrap();
         self.wait(0);
     }
 
@@ -66,7 +66,7 @@ fn the_oldest_call_of_all_lanes_goes_first() {
     let mut driver = connected(1);
     let requests = [fact(0), fact(1), job(0, 2), fact(3), job(1, 4), job(0, 5)];
     for request in requests {
-        driver.call(request, Mode::Send);
+        driver.call(request, CallKind::Send);
     }
     for label in 0..6 {
         assert_eq!(driver.sent(), [label]);
@@ -79,8 +79,8 @@ fn the_oldest_call_of_all_lanes_goes_first() {
 fn the_jobs_of_a_topic_need_only_one_lane() {
     let mut driver = connected(4);
     driver.client.hold_line(true);
-    (0..40).for_each(|label| driver.call(job(0, label), Mode::Send));
-    driver.call(job(1, 40), Mode::Send);
+    (0..40).for_each(|label| driver.call(job(0, label), CallKind::Send));
+    driver.call(job(1, 40), CallKind::Send);
     driver.client.hold_line(false);
     driver.wait(0);
     assert_eq!(driver.sent(), [0, 1, 40]);
@@ -89,7 +89,7 @@ fn the_jobs_of_a_topic_need_only_one_lane() {
 #[test]
 fn a_long_line_that_moves_fails_nobody() {
     let mut driver = connected(1);
-    (0..4).for_each(|label| driver.call(fact(label), Mode::Send));
+    (0..4).for_each(|label| driver.call(fact(label), CallKind::Send));
     for label in 0..4 {
         assert_eq!(driver.sent(), [label]);
         driver.wait_with_link(60);
@@ -101,7 +101,7 @@ fn a_long_line_that_moves_fails_nobody() {
 fn a_fact_waits_for_room_thirty_seconds_longer_than_the_client_resends() {
     let mut driver = connected(1);
     for request in [job(0, 0), job(0, 1), fact(2)] {
-        driver.call(request, Mode::Send);
+        driver.call(request, CallKind::Send);
     }
     driver.wait_with_link(60);
     // A job that replaces a refused one is no progress.
@@ -116,11 +116,11 @@ fn a_fact_waits_for_room_thirty_seconds_longer_than_the_client_resends() {
 #[test]
 fn a_call_that_leaves_the_line_makes_room_for_another_without_a_caller() {
     let mut driver = connected(1);
-    (0..2).for_each(|label| driver.call(fact(label), Mode::SubmitNow));
-    let refused = driver.line_up(fact(2), Mode::SubmitNow).unwrap_err();
+    (0..2).for_each(|label| driver.call(fact(label), CallKind::SubmitNow));
+    let refused = driver.line_up(fact(2), CallKind::SubmitNow).unwrap_err();
     assert_eq!((refused, driver.sent()), (Refusal::WouldBlock, vec![0]));
     driver.answer(0, true);
-    let offered = driver.line_up(fact(2), Mode::SubmitNow);
+    let offered = driver.line_up(fact(2), CallKind::SubmitNow);
     assert!(matches!(offered, Ok(Offered::Kept(_))), "{offered:?}");
 }
 
@@ -128,7 +128,7 @@ fn a_call_that_leaves_the_line_makes_room_for_another_without_a_caller() {
 fn held_calls_leave_as_soon_as_the_driver_releases_the_line() {
     let mut driver = connected(2);
     driver.client.hold_line(true);
-    (0..2).for_each(|label| driver.call(fact(label), Mode::Send));
+    (0..2).for_each(|label| driver.call(fact(label), CallKind::Send));
     assert_eq!(driver.sent(), [0; 0]);
     driver.client.hold_line(false);
     driver.wait(0);
@@ -146,7 +146,7 @@ fn finish_ends_at_once_if_nothing_is_open() {
 #[test]
 fn finish_counts_what_is_left_at_its_deadline_as_failed() {
     let mut driver = connected(1);
-    (0..2).for_each(|label| driver.call(fact(label), Mode::SubmitNow));
+    (0..2).for_each(|label| driver.call(fact(label), CallKind::SubmitNow));
     driver.finish(Some(secs(2)));
     driver.wait(1999);
     assert_eq!(driver.client.poll_finish(), None);
@@ -158,8 +158,8 @@ fn finish_counts_what_is_left_at_its_deadline_as_failed() {
 #[test]
 fn finish_waits_for_an_endpoints_call_in_the_line_even_without_a_link() {
     let mut driver = Driver::new(1);
-    driver.call(fact(0), Mode::Send);
-    driver.call(fact(1), Mode::Queue);
+    driver.call(fact(0), CallKind::Send);
+    driver.call(fact(1), CallKind::Queue);
     driver.finish(None);
     driver.wait(10_000);
     assert_eq!(driver.client.poll_finish(), None);
@@ -175,7 +175,7 @@ fn finish_waits_for_an_endpoints_call_in_the_line_even_without_a_link() {
 fn finish_warns_once_after_a_second_and_names_its_limit() {
     for (within, limit) in [(None, secs(60)), (Some(secs(20)), secs(20))] {
         let mut driver = connected(1);
-        driver.call(fact(0), Mode::Submit);
+        driver.call(fact(0), CallKind::Submit);
         driver.finish(within);
         driver.wait(999);
         assert_eq!(driver.warnings(), []);
@@ -190,7 +190,7 @@ fn finish_warns_once_after_a_second_and_names_its_limit() {
 fn a_job_without_a_link_causes_its_warning_as_soon_as_a_fact_does() {
     for request in [fact(0), job(0, 0)] {
         let mut driver = Driver::new(1);
-        driver.call(request, Mode::Send);
+        driver.call(request, CallKind::Send);
         driver.wait(999);
         assert_eq!(driver.warnings(), []);
         driver.wait(1);

@@ -1,7 +1,7 @@
 //! A job stays with its sender until a worker has it. The scripted stations hold jobs.
 
 use tidings::code::PublishRefusal::{NoWorker, QueueFull, Unconfirmed, WorkerRefused};
-use tidings::internal::node::{LineEvent, Mode, Offered};
+use tidings::internal::node::{CallKind, LineEvent, Offered};
 use tidings::wire::{Goodbye, capability};
 use tidings::{Sources, Subscribe};
 
@@ -43,14 +43,14 @@ impl Publisher {
         _ = far.frame(&mut self.client, at(self.ms), frame).unwrap();
     }
 
-    fn line_up(&mut self, request: Publish, mode: Mode) -> Result<Offered, Refusal> {
-        let offered = self.client.line_up(at(self.ms), request, mode);
+    fn line_up(&mut self, request: Publish, kind: CallKind) -> Result<Offered, Refusal> {
+        let offered = self.client.line_up(at(self.ms), request, kind);
         offered.map_err(|refused| refused.reason)
     }
 
     fn submit(&mut self, count: usize) {
         for _ in 0..count {
-            let offered = self.line_up(job(), Mode::Submit);
+            let offered = self.line_up(job(), CallKind::Submit);
             assert!(matches!(offered, Ok(Offered::Kept(_) | Offered::Taken(..))));
         }
     }
@@ -256,12 +256,12 @@ fn waiting_jobs_block_neither_other_facts_nor_the_jobs_of_another_topic() {
     for pool in 0..20 {
         for _ in 0..50 {
             let job = on(&format!("jobs/{pool}")).one();
-            sender.line_up(job, Mode::Submit).unwrap();
+            sender.line_up(job, CallKind::Submit).unwrap();
         }
     }
     sender.hold(30);
     for request in [on("jobs/0"), on(OTHER_TOPIC), on(OTHER_TOPIC).one()] {
-        let offered = sender.line_up(request, Mode::Send);
+        let offered = sender.line_up(request, CallKind::Send);
         assert!(matches!(offered, Ok(Offered::Taken(..))), "{offered:?}");
     }
     assert_eq!(sender.failures(), (0, 0));
@@ -271,9 +271,9 @@ fn waiting_jobs_block_neither_other_facts_nor_the_jobs_of_another_topic() {
 fn the_line_keeps_a_bounded_number_of_jobs_and_more_for_a_worker() {
     for (mut sender, kept) in [(holding(), 1024), (holding_worker(), 65_536)] {
         sender.submit(32 + kept);
-        let refused = sender.line_up(job(), Mode::SubmitNow).err();
+        let refused = sender.line_up(job(), CallKind::SubmitNow).err();
         assert_eq!(refused, Some(Refusal::WouldBlock));
-        let offered = sender.line_up(job(), Mode::Submit);
+        let offered = sender.line_up(job(), CallKind::Submit);
         assert!(matches!(offered, Ok(Offered::Waiting(_))));
     }
 }
@@ -340,12 +340,12 @@ fn closing_refuses_the_jobs_that_busy_workers_have_not_taken() {
 #[test]
 fn the_only_warning_names_the_busy_workers_and_advises_submit_to_one_that_waits() {
     let senders = [
-        (holding(), Mode::Send, false),
-        (holding_worker(), Mode::Submit, false),
-        (holding_worker(), Mode::Send, true),
+        (holding(), CallKind::Send, false),
+        (holding_worker(), CallKind::Submit, false),
+        (holding_worker(), CallKind::Send, true),
     ];
-    for (mut sender, mode, waits_for_itself) in senders {
-        (0..40).for_each(|_| _ = sender.line_up(job(), mode).unwrap());
+    for (mut sender, kind, waits_for_itself) in senders {
+        (0..40).for_each(|_| _ = sender.line_up(job(), kind).unwrap());
         sender.hold(10);
         sender.take();
         sender.hold(10);
@@ -357,7 +357,7 @@ fn the_only_warning_names_the_busy_workers_and_advises_submit_to_one_that_waits(
 #[test]
 fn a_station_that_is_silent_about_a_job_causes_the_usual_warning() {
     let mut sender = holding();
-    sender.line_up(job(), Mode::Send).unwrap();
+    sender.line_up(job(), CallKind::Send).unwrap();
     sender.wait(5000);
     assert_eq!(sender.warnings(), []);
     sender.wait(1000);

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tidings::code::PublishRefusal;
 use tidings::outbox::Cause;
 use tidings::{Outcome, Publish, Refusal, Refused};
-use tidings_common::node::line::{Mode, Place};
+use tidings_common::node::line::{CallKind, Place};
 use tidings_common::node::{line_error, line_up};
 use tidings_common::requests::NodeHandle;
 use tidings_tokio::{Node, NodeError, Pending};
@@ -101,7 +101,7 @@ impl<'a> InFlight<'a> {
         // A lapse while the input was idle does not end the run. The outage may be long over.
         self.has_lapsed = false;
         self.catch_up().await?;
-        let mut place = line_up(self.node, request, Mode::Enqueue).map_err(Unsent::Refused)?;
+        let mut place = line_up(self.node, request, CallKind::Enqueue).map_err(Unsent::Refused)?;
         let taken = match place.is_waiting() {
             true => {
                 self.offered = Some((place, line));
@@ -111,7 +111,7 @@ impl<'a> InFlight<'a> {
         };
         let taken = taken.map_err(|refused| match refused.reason {
             Refusal::WorkersBusy { .. } => Unsent::GaveUp(self.give_up()),
-            reason => Unsent::Refused(line_error(self.node, Mode::Enqueue, reason)),
+            reason => Unsent::Refused(line_error(self.node, CallKind::Enqueue, reason)),
         });
         self.add_pending(taken?, line);
         Ok(())
@@ -167,7 +167,7 @@ impl<'a> InFlight<'a> {
 
     fn add_pending(&mut self, outcome: Option<Pending>, line: Option<u64>) {
         self.pending.push_back(Unsettled {
-            outcome: outcome.expect("this mode has a ticket"),
+            outcome: outcome.expect("this call has a ticket"),
             line,
             since: Instant::now(),
         });

@@ -17,7 +17,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 use std::time::Duration;
 
-pub use tidings::internal::node::Mode;
+pub use tidings::internal::node::CallKind;
 use tidings::internal::node::{FinishPhase, LineEvent, Offered, Op};
 use tidings::{Client, Instant, NotAccepted, Now, Publish, Refusal, Refused, Ticket};
 
@@ -104,7 +104,7 @@ pub struct Callers<R> {
 
 #[derive(Debug)]
 struct Caller<R> {
-    mode: Mode,
+    kind: CallKind,
     waker: Option<Waker>,
     left: Option<Left<R>>,
 }
@@ -158,7 +158,7 @@ fn handle_left(
     op: Op,
     left: Result<Ticket, Box<Refused<Publish>>>,
 ) -> Option<Waker> {
-    let has_ticket = !state.callers().calls.get(&op)?.mode.is_flushed();
+    let has_ticket = !state.callers().calls.get(&op)?.kind.is_flushed();
     let left = left.map(|it| has_ticket.then(|| (it, state.expect_outcome(it, false))));
     let caller = state.callers().calls.get_mut(&op)?;
     caller.left = Some(left);
@@ -176,7 +176,7 @@ pub fn store_epoch(client: &ClientRef, file: Option<&EpochFile>, epoch: u64) {
 #[must_use = "dropping it withdraws the request"]
 pub struct Place<'n, N: LineHost> {
     node: &'n N,
-    mode: Mode,
+    kind: CallKind,
     /// Present while [`Callers`] has this call.
     op: Option<Op>,
     /// A result that the caller has not taken.
@@ -188,20 +188,20 @@ pub struct Place<'n, N: LineHost> {
 impl<'n, N: LineHost> Place<'n, N> {
     /// Hands a request to the line. No later call can overtake it.
     #[inline]
-    pub fn take(node: &'n N, request: Publish, mode: Mode) -> Self {
+    pub fn take(node: &'n N, request: Publish, kind: CallKind) -> Self {
         node.with_line(|state, now| {
             let (offered, failed) =
-                state.with_client(|it| (it.line_up(now, request, mode), it.submissions().1));
+                state.with_client(|it| (it.line_up(now, request, kind), it.submissions().1));
             let (op, left) = match offered {
                 Ok(Offered::Waiting(op)) => {
                     let (waker, left) = (None, None);
                     state
                         .callers()
                         .calls
-                        .insert(op, Caller { mode, waker, left });
+                        .insert(op, Caller { kind, waker, left });
                     (Some(op), None)
                 }
-                Ok(Offered::Taken(_, ticket)) if !mode.is_flushed() => {
+                Ok(Offered::Taken(_, ticket)) if !kind.is_flushed() => {
                     let receipt = state.expect_outcome(ticket, true);
                     (None, Some(Ok(Some((ticket, receipt)))))
                 }
@@ -211,7 +211,7 @@ impl<'n, N: LineHost> Place<'n, N> {
             let failed = failed.map(|it| (it, now.mono));
             Self {
                 node,
-                mode,
+                kind,
                 op,
                 left,
                 failed,
@@ -316,7 +316,7 @@ impl<N: LineHost> Drop for Place<'_, N> {
                 self.node.with_client(|client, _| client.abandon(ticket));
                 drop(self.node.pending(ticket, receipt));
             }
-            Some(Ok(None)) if self.mode == Mode::Submit => self.node.handle_late_cancellation(),
+            Some(Ok(None)) if self.kind == CallKind::Submit => self.node.handle_late_cancellation(),
             _ => {}
         }
     }

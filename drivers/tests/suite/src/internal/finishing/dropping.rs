@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use tidings::Publish;
-use tidings_common::node::line::{LineHost, Mode, Place};
+use tidings_common::node::line::{CallKind, LineHost, Place};
 
 use super::TOPIC;
 use crate::internal::abandoned::AbandoningDriver;
@@ -56,7 +56,7 @@ pub fn a_drop_waits_while_a_slow_link_transfers<D: AbandoningDriver<Node: LineHo
     let (node, rate) = throttled_node(&driver, &station);
     rate.store(3000, Ordering::Relaxed);
     let request = Publish::new(realm(), TOPIC, &"x".repeat(24_000)).unwrap();
-    assert!(Place::take(&node, request, Mode::Submit).wait().is_ok());
+    assert!(Place::take(&node, request, CallKind::Submit).wait().is_ok());
     drop(node);
     rate.store(SILENT, Ordering::Relaxed);
     assert_eq!(
