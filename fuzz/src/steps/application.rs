@@ -18,7 +18,7 @@ const CALL_KINDS: [CallKind; 5] = [
     CallKind::Send,
     CallKind::Submit,
     CallKind::SubmitNow,
-    CallKind::Queue,
+    CallKind::Endpoint,
     CallKind::Enqueue,
 ];
 const AGES_MS: [u64; 4] = [0, 5_000, 60_000, 1 << 52];

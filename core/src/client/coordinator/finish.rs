@@ -188,7 +188,7 @@ impl Client {
     fn is_time_up(&mut self, finish: &mut Finish) -> bool {
         let now = self.now.mono;
         // An endpoint's submissions have their own limits, and no caller that could give up.
-        let advanced_at = match self.line.queued > 0 {
+        let advanced_at = match self.line.endpoint_calls > 0 {
             true => now,
             false => self.line.advanced_at,
         };
@@ -230,8 +230,8 @@ impl Client {
         awaits_callers
             || finish.is_delayed
             || self.open_submissions() > 0
-            || self.publishing.has(Interest::Queue)
-            || self.line.queued > 0
+            || self.publishing.has(Interest::Endpoint)
+            || self.line.endpoint_calls > 0
     }
 
     /// Whether the node has a link, or has lacked one only briefly. It then dials each second.

@@ -11,7 +11,7 @@ pub(crate) enum Interest {
     /// Nobody, because the caller of `send` has given up.
     Abandoned,
     /// An endpoint, for one of its submissions.
-    Queue,
+    Endpoint,
     /// The caller of `send`.
     Send,
     /// Whoever has the ticket.

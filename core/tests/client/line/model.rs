@@ -83,7 +83,7 @@ struct Finish {
     is_delayed: bool,
     began_at: u64,
     resumed_at: u64,
-    /// When the line has last had a call in `CallKind::Queue`.
+    /// When the line has last had a call in `CallKind::Endpoint`.
     queued_at: u64,
     has_ended: bool,
 }
@@ -134,7 +134,7 @@ impl Model {
         let is_kept = |it: &&Entry| !it.call.has_caller() && it.call.is_job == call.is_job;
         let limit = match call.kind {
             _ if call.is_job => KEPT_JOBS,
-            CallKind::Queue => 256,
+            CallKind::Endpoint => 256,
             _ => self.window,
         };
         let may_keep = self.waiting.iter().filter(is_kept).count() < limit;
@@ -320,15 +320,15 @@ impl Model {
     /// The default limit counts from the last progress, and not while an endpoint's calls wait.
     /// If the last of those leaves without progress, the client may count its wait or not.
     fn is_over(&self, finish: &mut Finish, client_has_ended: bool) -> bool {
-        let has_queued = self
+        let has_endpoint_call = self
             .waiting
             .iter()
-            .any(|it| it.call.kind == CallKind::Queue);
-        if has_queued {
+            .any(|it| it.call.kind == CallKind::Endpoint);
+        if has_endpoint_call {
             finish.queued_at = self.now;
         }
         let mut since = self.advanced_at.max(finish.began_at).max(finish.resumed_at);
-        if has_queued || !client_has_ended {
+        if has_endpoint_call || !client_has_ended {
             since = since.max(finish.queued_at);
         }
         finish.deadline.is_some_and(|at| at <= self.now)
@@ -341,7 +341,7 @@ impl Model {
         let may_get_link =
             self.unanswered.is_some() || self.now < finish.began_at.max(self.cut_at) + WITHOUT_LINK;
         let is_awaited = |it: &Entry| match it.call.kind {
-            CallKind::Queue | CallKind::Submit | CallKind::SubmitNow => true,
+            CallKind::Endpoint | CallKind::Submit | CallKind::SubmitNow => true,
             CallKind::Enqueue | CallKind::Send => may_get_link && !it.is_abandoned,
         };
         !finish.is_delayed && !self.waiting.iter().chain(&self.open).any(is_awaited)

@@ -41,8 +41,8 @@ enum Change {
 }
 
 fn call() -> impl Strategy<Value = Call> {
-    use CallKind::{Enqueue, Queue, Send, Submit, SubmitNow};
-    let kind = prop::sample::select(&[Enqueue, Queue, Send, Submit, SubmitNow][..]);
+    use CallKind::{Endpoint, Enqueue, Send, Submit, SubmitNow};
+    let kind = prop::sample::select(&[Enqueue, Endpoint, Send, Submit, SubmitNow][..]);
     let ttl = prop::option::weighted(0.2, prop::sample::select(&[1000, 4000, 45_000][..]));
     (kind, 0..2usize, any::<bool>(), ttl).prop_map(|(kind, topic, is_job, ttl)| Call {
         kind,

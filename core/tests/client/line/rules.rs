@@ -159,7 +159,7 @@ fn finish_counts_what_is_left_at_its_deadline_as_failed() {
 fn finish_waits_for_an_endpoints_call_in_the_line_even_without_a_link() {
     let mut driver = Driver::new(1);
     driver.call(fact(0), CallKind::Send);
-    driver.call(fact(1), CallKind::Queue);
+    driver.call(fact(1), CallKind::Endpoint);
     driver.finish(None);
     driver.wait(10_000);
     assert_eq!(driver.client.poll_finish(), None);
