@@ -58,7 +58,7 @@ impl Client {
         let ticket = self.sign_and_send(self.now, request, waits)?;
         let mut request = request.clone();
         // If the node leaves the group, the job must not be signed again without a seal.
-        request.group = self.groups.lane_of(&request);
+        request.group = self.groups.group_of(&request);
         self.with_publishing(|publishing, cx| publishing.add_job(cx, ticket, request));
         if is_first && !is_pushed && self.has_link() {
             self.excuse_silence();

@@ -29,8 +29,8 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// The jobs of a topic share a lane, and all other calls share one.
-    fn lane(self) -> Option<usize> {
+    /// The jobs of a topic share a track, and all other calls share one.
+    fn track(self) -> Option<usize> {
         self.is_job.then_some(self.topic)
     }
 
@@ -106,7 +106,7 @@ pub(super) struct Model {
     advanced_at: u64,
     /// When a worker has last taken a job of each topic.
     taken_at: [u64; 2],
-    /// When each lane has first lacked room.
+    /// When each track has first lacked room.
     stalled_at: BTreeMap<Option<usize>, u64>,
     finish: Option<Finish>,
     /// The submissions that have failed.
@@ -129,7 +129,7 @@ impl Model {
         if self.is_closed || self.finish.is_some() {
             return Reply::Refused(Refusal::Closed);
         }
-        let is_ahead = |it: &Entry| is_due || !it.call.is_job || it.call.lane() == call.lane();
+        let is_ahead = |it: &Entry| is_due || !it.call.is_job || it.call.track() == call.track();
         let is_next = !self.is_held && !self.waiting.iter().any(is_ahead) && self.has_room(call);
         let is_kept = |it: &&Entry| !it.call.has_caller() && it.call.is_job == call.is_job;
         let limit = match call.kind {
@@ -166,7 +166,7 @@ impl Model {
     /// Returns whether the call was waiting.
     pub(super) fn withdraw(&mut self, label: usize) -> bool {
         let was_waiting = take(&mut self.waiting, |it| it.label == label).len() == 1;
-        self.forget_empty_lanes();
+        self.forget_empty_tracks();
         was_waiting
     }
 
@@ -256,7 +256,7 @@ impl Model {
         } else if !self.is_held {
             self.serve();
         }
-        self.forget_empty_lanes();
+        self.forget_empty_tracks();
         if let Some(mut finish) = self.finish.filter(|it| !it.has_ended) {
             let is_over = self.is_over(&mut finish, client_has_ended);
             finish.has_ended = self.is_closed || is_over || self.is_done(&finish);
@@ -268,13 +268,13 @@ impl Model {
         }
     }
 
-    /// Serves the calls, the oldest first. A job without room holds back its lane, and any other
+    /// Serves the calls, the oldest first. A job without room holds back its track, and any other
     /// call without room holds back all later ones.
     fn serve(&mut self) {
         let mut blocked = Vec::new();
         for entry in self.waiting.clone() {
-            let (call, lane) = (entry.call, entry.call.lane());
-            if blocked.contains(&lane) || blocked.contains(&None) {
+            let (call, track) = (entry.call, entry.call.track());
+            if blocked.contains(&track) || blocked.contains(&None) {
                 continue;
             }
             if self.has_room(call) {
@@ -288,7 +288,7 @@ impl Model {
             } else if self.now >= self.patience_ends(entry) {
                 self.fail(entry, Refusal::WouldBlock);
             } else {
-                blocked.push(lane);
+                blocked.push(track);
                 continue;
             }
             self.waiting.retain(|it| it.label != entry.label);
@@ -304,13 +304,13 @@ impl Model {
     }
 
     fn has_open_job(&self, topic: usize) -> bool {
-        self.open.iter().any(|it| it.call.lane() == Some(topic))
+        self.open.iter().any(|it| it.call.track() == Some(topic))
     }
 
     /// When a call that lacks room fails.
     fn patience_ends(&mut self, Entry { call, since, .. }: Entry) -> u64 {
-        let since = since.max(*self.stalled_at.entry(call.lane()).or_insert(self.now));
-        match call.lane() {
+        let since = since.max(*self.stalled_at.entry(call.track()).or_insert(self.now));
+        match call.track() {
             None => since.max(self.advanced_at) + RESEND + ROOM,
             Some(topic) if self.has_open_job(topic) => since.max(self.taken_at[topic]) + RESEND,
             Some(_) => self.taken_at.into_iter().fold(since, u64::max) + RESEND,
@@ -388,9 +388,9 @@ impl Model {
         }
     }
 
-    fn forget_empty_lanes(&mut self) {
-        let is_used = |lane| self.waiting.iter().any(|it| it.call.lane() == lane);
-        self.stalled_at.retain(|lane, _| is_used(*lane));
+    fn forget_empty_tracks(&mut self) {
+        let is_used = |track| self.waiting.iter().any(|it| it.call.track() == track);
+        self.stalled_at.retain(|track, _| is_used(*track));
     }
 }
 

@@ -62,7 +62,7 @@ impl Driver {
 }
 
 #[test]
-fn the_oldest_call_of_all_lanes_goes_first() {
+fn the_oldest_call_of_all_tracks_goes_first() {
     let mut driver = connected(1);
     let requests = [fact(0), fact(1), job(0, 2), fact(3), job(1, 4), job(0, 5)];
     for request in requests {
@@ -74,9 +74,9 @@ fn the_oldest_call_of_all_lanes_goes_first() {
     }
 }
 
-/// The line has 32 lanes before the jobs of different topics share one.
+/// The line has 32 tracks before the jobs of different topics share one.
 #[test]
-fn the_jobs_of_a_topic_need_only_one_lane() {
+fn the_jobs_of_a_topic_need_only_one_track() {
     let mut driver = connected(4);
     driver.client.hold_line(true);
     (0..40).for_each(|label| driver.call(job(0, label), CallKind::Send));
