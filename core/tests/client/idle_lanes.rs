@@ -62,7 +62,7 @@ fn a_stream_whose_record_found_no_room_is_resynced_and_the_other_goes_on() {
 }
 
 #[test]
-fn the_records_of_a_subscription_go_with_it() {
+fn the_ledgers_of_a_subscription_go_with_it() {
     let mut node = silent(2);
     let now = at(11 * 60_000);
     let other = node.client.subscribe(now, open()).expect("room");

@@ -44,8 +44,8 @@ pub(super) struct ActiveLane {
     pub(super) charged: usize,
     /// The result of `ready` at the last `Lanes::store`.
     pub(super) counted_ready: Load,
-    /// How many of its records counted as resting at that time.
-    pub(super) counted_records: usize,
+    /// How many of its ledgers counted as resting at that time.
+    pub(super) counted_ledgers: usize,
     /// The number of its facts that arrived encrypted, or before the client knew whether their
     /// topic requires encryption.
     sealed: usize,
@@ -78,7 +78,7 @@ impl ActiveLane {
             bytes: 0,
             charged: 0,
             counted_ready: Load::default(),
-            counted_records: 0,
+            counted_ledgers: 0,
             sealed: 0,
             blocked: false,
             review: Review::Done,
@@ -165,7 +165,7 @@ impl ActiveLane {
     /// new epoch at each restart, and 0 stands for a message without one.
     pub(super) fn has_position(&self, epoch: u64) -> bool {
         match epoch {
-            0 => (self.machine.records.guesses().iter()).any(|(_, edge)| edge.is_some()),
+            0 => (self.machine.ledgers.guesses().iter()).any(|(_, edge)| edge.is_some()),
             _ => self.machine.edge_of(epoch).is_some(),
         }
     }

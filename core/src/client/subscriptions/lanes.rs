@@ -1,12 +1,12 @@
 //! The table of one subscription's *lanes*. A lane orders the messages (*facts*) of one publisher
-//! on one topic, and has a record of how far each of that publisher's runs has come.
+//! on one topic, and has a ledger of how far each of that publisher's runs has come.
 //!
 //! A lane is *active* only while something waits in it, or while it watches several runs. Otherwise
-//! it is *idle*, and consists of its records alone. They stay in this table through any silence, so
+//! it is *idle*, and consists of its ledgers alone. They stay in this table through any silence, so
 //! the subscription still detects a lost message.
 //!
 //! After ten silent minutes, a lane *rests*. It then counts against `ClientLimits::resting_lanes`
-//! instead of `ClientLimits::lanes`, and its records can be evicted. A lane can also rest early. A
+//! instead of `ClientLimits::lanes`, and its ledgers can be evicted. A lane can also rest early. A
 //! replay of history brings the publishers of several days within seconds, so at the limit a quiet
 //! lane makes way for a new one. Other subscriptions may do the same, as that setting describes.
 //!
@@ -22,7 +22,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::mem;
 
-use self::state::{LaneState, Record, Records, Seen};
+use self::state::{LaneState, Ledger, Ledgers, Seen};
 use super::active_lane::ActiveLane;
 use super::eviction::Evicted;
 use super::lane_map::LaneMap;
@@ -144,17 +144,17 @@ impl Lanes {
         if let Some(id) = id.or_else(|| self.insert(shared, key))
             && let Some((_, state)) = self.table.get_mut(id)
         {
-            let records = state.records_mut();
+            let ledgers = state.ledgers_mut();
             match self.settings.mode {
-                Mode::LatestOnly => records.resume_latest(saved.epoch, saved.seq, until),
-                _ => records.resume(saved.epoch, saved.seq, &saved.untold, until),
+                Mode::LatestOnly => ledgers.resume_latest(saved.epoch, saved.seq, until),
+                _ => ledgers.resume(saved.epoch, saved.seq, &saved.untold, until),
             }
-            shared.ranges += records.get(saved.epoch).map_or(0, Record::extra_ranges);
+            shared.ranges += ledgers.get(saved.epoch).map_or(0, Ledger::extra_ranges);
         }
     }
 
     fn insert(&mut self, shared: &mut Shared, key: LaneKey) -> Option<LaneId> {
-        let state = LaneState::Idle(Records::default(), Seen::SAVED);
+        let state = LaneState::Idle(Ledgers::default(), Seen::SAVED);
         (self.table.has_room() && shared.topics.retain(key.topic))
             .then(|| self.table.insert(key, state))
     }
@@ -212,28 +212,28 @@ impl Lanes {
         self.settings.reads_history
     }
 
-    fn record(&self, key: &LaneKey, epoch: u64, seq: u64) -> Option<&Record> {
+    fn ledger(&self, key: &LaneKey, epoch: u64, seq: u64) -> Option<&Ledger> {
         let is_sparse = epoch == 0 && self.settings.sparse.contains(&key.publisher);
-        (self.table.find(key)?.1.records()).of_fact(epoch, seq, is_sparse)
+        (self.table.find(key)?.1.ledgers()).of_fact(epoch, seq, is_sparse)
     }
 
     /// Whether the lane has moved past this number.
     pub(super) fn covers(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
-        (self.record(key, epoch, seq)).is_some_and(|record| record.covers(seq))
+        (self.ledger(key, epoch, seq)).is_some_and(|ledger| ledger.covers(seq))
     }
 
     /// Whether the lane has delivered this number or reported it as missing.
     pub(super) fn is_reported(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
-        (self.record(key, epoch, seq)).is_some_and(|record| record.is_reported(seq))
+        (self.ledger(key, epoch, seq)).is_some_and(|ledger| ledger.is_reported(seq))
     }
 
     /// Whether the lane would take a fact with this number for a repeat.
     pub(super) fn is_repeat(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
-        let Some(record) = self.record(key, epoch, seq) else {
+        let Some(ledger) = self.ledger(key, epoch, seq) else {
             return false;
         };
         let lane = self.table.find(key).and_then(|(_, state)| state.active());
-        record.has_had(seq) || lane.is_some_and(|it| it.machine.is_repeat(record.epoch, seq))
+        ledger.has_had(seq) || lane.is_some_and(|it| it.machine.is_repeat(ledger.epoch, seq))
     }
 
     /// Whether the subscription may have had a sequence with this epoch, and forgotten it.
@@ -253,14 +253,14 @@ impl Lanes {
         let mut marks = Marks::snapshot(self.evicted, self.settings.mode);
         for (_, key, state) in self.table.iter() {
             let topic = shared.topics.name(key.topic).as_bytes();
-            for (record, edge) in state.all_records().filter_map(|it| Some((it, it.edge()?))) {
+            for (ledger, edge) in state.all_ledgers().filter_map(|it| Some((it, it.edge()?))) {
                 let (key, mut open) = (
-                    (key.publisher, topic, record.epoch),
-                    record.open(self.reads_history()),
+                    (key.publisher, topic, ledger.epoch),
+                    ledger.open(self.reads_history()),
                 );
                 let until = match self.is_latest_only() {
-                    true => state.records().until_to_save(record),
-                    false => record.until,
+                    true => state.ledgers().until_to_save(ledger),
+                    false => ledger.until,
                 };
                 marks.restore(key, until, edge, &mut open);
             }
@@ -297,11 +297,11 @@ impl Lanes {
         fact: &Fact,
         prepare: impl FnOnce() -> Option<T>,
     ) -> Option<T> {
-        let (_, LaneState::Idle(records, seen)) = self.table.get_mut(id)? else {
+        let (_, LaneState::Idle(ledgers, seen)) = self.table.get_mut(id)? else {
             return None;
         };
         let dated = (&fact.offer, fact.delivery.published_at());
-        let prepared = records.pass_next(self.settings.mode, dated, prepare)?;
+        let prepared = ledgers.pass_next(self.settings.mode, dated, prepare)?;
         *seen = Seen(now.mono);
         Some(prepared)
     }
@@ -310,11 +310,11 @@ impl Lanes {
     fn activate(&mut self, cx: &mut Context<'_>, id: LaneId) -> Option<&mut ActiveLane> {
         let (key, state) = self.table.get_mut(id)?;
         let counted = state.evictable();
-        if let LaneState::Idle(records, seen) = state {
+        if let LaneState::Idle(ledgers, seen) = state {
             let mut lane = self.settings.new_lane(cx, key);
             lane.machine
-                .wake(cx.now.mono, mem::take(records), seen.recently());
-            lane.counted_records = counted;
+                .wake(cx.now.mono, mem::take(ledgers), seen.recently());
+            lane.counted_ledgers = counted;
             *state = LaneState::Active(lane);
         }
         self.get_mut(id).map(|(_, lane)| lane)
@@ -345,11 +345,11 @@ impl Lanes {
         let may_be_evicted = self.may_be_evicted(fact);
         let machine = &mut self.activate(cx, id)?.machine;
         // A publisher without epochs has restarted if it repeats a number after a long silence.
-        let has_restarted = |leader: &Record| {
+        let has_restarted = |leader: &Ledger| {
             let is_after = leader.until < fact.delivery.published_at();
             EpochGuess::made_up(leader.epoch) && leader.covers(seq) && is_after
         };
-        let leader = machine.records.get(machine.records.leader);
+        let leader = machine.ledgers.get(machine.ledgers.leader);
         if epoch == 0 && !fact.offer.anycast && leader.map_or(may_be_evicted, has_restarted) {
             machine.forget_guesses(seq > 1);
         }
@@ -364,7 +364,7 @@ impl Lanes {
         (fact.offer.seq > 1 || may_be_copy) && self.may_have_evicted(fact.offer.epoch)
     }
 
-    /// Returns the active form of a lane, which has a record for `fact`. Then call `store`. Its gap
+    /// Returns the active form of a lane, which has a ledger for `fact`. Then call `store`. Its gap
     /// timers pause during a replay, or while the subscription `is_behind`.
     ///
     /// Returns `None` if the lane is too full to begin that epoch.
@@ -404,7 +404,7 @@ impl Lanes {
             return;
         };
         shared.resting =
-            shared.resting + evictable - mem::replace(&mut lane.counted_records, evictable);
+            shared.resting + evictable - mem::replace(&mut lane.counted_ledgers, evictable);
         shared.ranges = (shared.ranges).wrapping_add_signed(lane.machine.take_added_ranges());
         let before = mem::replace(&mut lane.charged, lane.bytes);
         self.bytes = self.bytes + lane.bytes - before;
@@ -435,14 +435,14 @@ impl Lanes {
         let may_shrink = shared.crowding.is_crowded() && !lane.machine.is_guessing();
         if may_shrink || !lane.machine.knows_more() {
             let seen = Seen(lane.machine.last_seen());
-            match lane.machine.records.list.count() == 0 && shared.lanes > FEW_LANES {
+            match lane.machine.ledgers.list.count() == 0 && shared.lanes > FEW_LANES {
                 true => self.remove(shared, id),
                 false => self.make_idle(shared, id, seen),
             }
         }
     }
 
-    /// Leaves only a lane's records. Its reorder buffer is lost, unless it is empty.
+    /// Leaves only a lane's ledgers. Its reorder buffer is lost, unless it is empty.
     fn make_idle(&mut self, shared: &mut Shared, id: LaneId, seen: Seen) {
         let timer = Timer::Lane(self.reference(id));
         let Some((key, state)) = self.table.get_mut(id) else {
@@ -450,8 +450,8 @@ impl Lanes {
         };
         shared.lanes -= usize::from(!state.rests() && seen.recently().is_none());
         shared.resting -=
-            (state.active()).map_or_else(|| state.evictable(), |it| it.counted_records);
-        let idle = LaneState::Idle(mem::take(state.records_mut()), seen);
+            (state.active()).map_or_else(|| state.evictable(), |it| it.counted_ledgers);
+        let idle = LaneState::Idle(mem::take(state.ledgers_mut()), seen);
         shared.resting += idle.evictable();
         if let LaneState::Active(mut lane) = mem::replace(state, idle) {
             shared.crowding.active -= 1;
@@ -469,7 +469,7 @@ impl Lanes {
     }
 
     fn rest(&mut self, shared: &mut Shared, id: LaneId) {
-        match self.table.get(id).map(|lane| lane.records().list.count()) {
+        match self.table.get(id).map(|lane| lane.ledgers().list.count()) {
             Some(0) => self.remove(shared, id),
             _ => self.make_idle(shared, id, Seen::SILENT),
         }
@@ -510,7 +510,7 @@ impl Lanes {
         self.awake.shrink_to(2 * self.awake.len());
     }
 
-    /// Removes all lanes. With `keeps_positions`, their records stay, so that the reader can still
+    /// Removes all lanes. With `keeps_positions`, their ledgers stay, so that the reader can still
     /// commit while it drains its stream. A lane with blocked output has no known position, so the
     /// next run may repeat its facts.
     pub(super) fn clear(&mut self, shared: &mut Shared, keeps_positions: bool) {
@@ -529,7 +529,7 @@ impl Lanes {
     fn remove(&mut self, shared: &mut Shared, id: LaneId) {
         self.make_idle(shared, id, Seen::SAVED);
         if let Some((key, state)) = self.table.remove(id) {
-            shared.ranges -= state.all_records().map(Record::extra_ranges).sum::<usize>();
+            shared.ranges -= state.all_ledgers().map(Ledger::extra_ranges).sum::<usize>();
             shared.topics.release(key.topic);
         }
     }

@@ -43,9 +43,9 @@ pub(super) struct Shared {
     /// The number of lanes that do not rest.
     pub(super) lanes: usize,
     pub(super) crowding: Crowding,
-    /// The number of records that can be evicted.
+    /// The number of ledgers that can be evicted.
     pub(super) resting: usize,
-    /// The open ranges of all records, without the first of each.
+    /// The open ranges of all ledgers, without the first of each.
     pub(super) ranges: usize,
     /// Whether any subscription has forgotten a sequence, in this run or an earlier one.
     pub(super) has_evicted: bool,

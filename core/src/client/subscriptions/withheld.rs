@@ -21,7 +21,7 @@ use crate::base::time::WallMs;
 use crate::code::UnopenedReason;
 use crate::collections::btree::{Entry, TreeMap};
 use crate::collections::list::{HeapList, List};
-use crate::inbound::record::{Span, Spans};
+use crate::inbound::ledger::{Span, Spans};
 use crate::keyring::ACCEPT_MS;
 use crate::wire::SKEW_MS;
 

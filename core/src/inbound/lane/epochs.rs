@@ -1,6 +1,6 @@
 //! Lets a reorder buffer (a *lane*) handle the restarts of its publisher. Each restart begins a new
 //! *epoch*, whose messages (*facts*) are numbered from 1 again and can overtake those of the old
-//! one. This file gives each epoch its record, and lends it an order in which its facts can wait.
+//! one. This file gives each epoch its ledger, and lends it an order in which its facts can wait.
 //!
 //! The first fact of an epoch causes `Restarted`, or `Resynced` if the lane may have known the
 //! epoch and forgotten it. Facts of any epoch but the *leader*, which is the greatest, are late.
@@ -9,10 +9,10 @@
 //! recently releases its facts, and reports its missing ones as `Skipped`. The leader never has to.
 //! Without room for the notices, `track` changes nothing and the caller must poll.
 //!
-//! A lane on fixed storage has three records. Of the epochs that it has forgotten, it remembers
+//! A lane on fixed storage has three ledgers. Of the epochs that it has forgotten, it remembers
 //! only the greatest.
 
-use super::{EpochGuess, Lane, LaneNotice, Mode, NOTICES_PER_CALL, Order, Record, Slots};
+use super::{EpochGuess, Lane, LaneNotice, Ledger, Mode, NOTICES_PER_CALL, Order, Slots};
 use crate::base::time::WallMs;
 use crate::collections::list::List;
 use crate::inbound::epoch_guess::FIRST_REAL_EPOCH;
@@ -21,7 +21,7 @@ use crate::wire::SKEW_MS;
 /// A fact without an epoch can continue this many synthetic ones (WIRE.md section 6.3).
 const GUESSES: usize = 3;
 
-/// How the lane begins an epoch of which it has no record.
+/// How the lane begins an epoch of which it has no ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Beginning {
     /// The reader is owed all of its facts.
@@ -60,7 +60,7 @@ impl<T, S: Slots<T>> Lane<T, S> {
 
     /// The index of the order that can best serve another epoch.
     pub(super) fn vacancy(&self) -> Option<usize> {
-        let leader = self.index_of(self.records.leader);
+        let leader = self.index_of(self.ledgers.leader);
         let usable = self.orders.iter().enumerate().filter(|(index, order)| {
             Some(*index) != leader && order.can_switch() && order.has_room()
         });
@@ -68,9 +68,9 @@ impl<T, S: Slots<T>> Lane<T, S> {
         self.has_notice_room(NOTICES_PER_CALL).then_some(index)
     }
 
-    /// Gives `epoch` a record if it has none. The order at `vacated` needs its own no longer.
+    /// Gives `epoch` a ledger if it has none. The order at `vacated` needs its own no longer.
     pub(super) fn begin(&mut self, epoch: u64, vacated: Option<usize>) {
-        if self.records.get(epoch).is_some() {
+        if self.ledgers.get(epoch).is_some() {
             return;
         }
         let (date, since) = (self.knowledge.published_at, self.config.accepted_wall);
@@ -82,39 +82,39 @@ impl<T, S: Slots<T>> Lane<T, S> {
             None => Beginning::Anywhere,
         };
         self.make_room(epoch, vacated);
-        let mut record = Record::new(epoch);
-        let (is_ordered, leader) = (self.config.mode != Mode::LatestOnly, self.records.leader);
+        let mut ledger = Ledger::new(epoch);
+        let (is_ordered, leader) = (self.config.mode != Mode::LatestOnly, self.ledgers.leader);
         if beginning == Beginning::AtOne && is_ordered {
-            record.join_at(1);
+            ledger.join_at(1);
         }
-        self.records.list.add(record);
+        self.ledgers.list.add(ledger);
         self.guess.commit(epoch);
         self.resync = false;
         self.elect(epoch);
         if beginning == Beginning::Evicted {
             self.notify(LaneNotice::Resynced { epoch });
         } else if is_ordered && leader != 0 {
-            self.report_restart(epoch, self.records.leader == epoch);
+            self.report_restart(epoch, self.ledgers.leader == epoch);
         }
     }
 
-    /// Forgets a record if the storage is full, or if `epoch` is one guess too many.
+    /// Forgets a ledger if the storage is full, or if `epoch` is one guess too many.
     fn make_room(&mut self, epoch: u64, vacated: Option<usize>) {
-        let guessed = || self.records.up_to(FIRST_REAL_EPOCH - 1).count();
-        let greatest = if self.records.list.count() == S::Records::CAPACITY {
+        let guessed = || self.ledgers.up_to(FIRST_REAL_EPOCH - 1).count();
+        let greatest = if self.ledgers.list.count() == S::Ledgers::CAPACITY {
             u64::MAX
         } else if EpochGuess::made_up(epoch) && guessed() >= GUESSES {
             FIRST_REAL_EPOCH - 1
         } else {
             return;
         };
-        let age = |it: &Record<_>| EpochGuess::made_up(it.epoch).then_some(it.until);
-        let spare = (self.records.up_to(greatest))
-            .filter(|record| record.epoch != self.records.leader)
-            .map(|record| (self.index_of(record.epoch), age(record), record.epoch))
+        let age = |it: &Ledger<_>| EpochGuess::made_up(it.epoch).then_some(it.until);
+        let spare = (self.ledgers.up_to(greatest))
+            .filter(|ledger| ledger.epoch != self.ledgers.leader)
+            .map(|ledger| (self.index_of(ledger.epoch), age(ledger), ledger.epoch))
             .filter(|(index, ..)| index.is_none() || *index == vacated);
         if let Some((_, age, epoch)) = spare.min() {
-            self.added_ranges -= self.records.remove(epoch) as isize;
+            self.added_ranges -= self.ledgers.remove(epoch) as isize;
             // No guess leads to a forgotten synthetic epoch, so it cannot return.
             if age.is_none() {
                 self.forgotten_epoch = self.forgotten_epoch.max(epoch);
@@ -130,17 +130,17 @@ impl<T, S: Slots<T>> Lane<T, S> {
     /// Lets a known epoch lead if it ranks above the leader. `latest_only` has its own rule.
     #[inline]
     pub(super) fn elect(&mut self, epoch: u64) {
-        if epoch != self.records.leader
+        if epoch != self.ledgers.leader
             && self.config.mode != Mode::LatestOnly
             && self.outranks_leader(epoch)
-            && self.records.get(epoch).is_some()
+            && self.ledgers.get(epoch).is_some()
         {
-            self.records.leader = epoch;
+            self.ledgers.leader = epoch;
         }
     }
 
     pub(super) fn outranks_leader(&self, epoch: u64) -> bool {
-        let leader = self.records.leader;
+        let leader = self.ledgers.leader;
         leader == 0 || self.restart.rank(epoch) > self.restart.rank(leader)
     }
 
@@ -153,26 +153,26 @@ impl<T, S: Slots<T>> Lane<T, S> {
     #[inline]
     pub(super) fn epoch_of(&self, epoch: u64, seq: u64) -> u64 {
         match epoch {
-            0 => self.guess.epoch_of(seq, &self.records.guesses()),
+            0 => self.guess.epoch_of(seq, &self.ledgers.guesses()),
             _ => epoch,
         }
     }
 }
 
-impl<R> super::Records<R> {
+impl<R> super::Ledgers<R> {
     /// The `(epoch, edge)` of three synthetic epochs: the leader, and then those whose facts
     /// expire last. An absent one is 0.
     pub(crate) fn guesses<L: List<super::Span>>(&self) -> [(u64, Option<u64>); GUESSES]
     where
-        R: List<Record<L>>,
+        R: List<Ledger<L>>,
     {
         let leader = self
             .get(self.leader)
             .filter(|it| EpochGuess::made_up(it.epoch));
         let others = (self.up_to(FIRST_REAL_EPOCH - 1)).filter(|it| it.epoch != self.leader);
-        let age = |it: &Record<L>| (it.until, it.epoch);
-        let before = |later: Option<&Record<L>>| {
-            let is_earlier = |it: &&Record<L>| later.is_none_or(|later| age(it) < age(later));
+        let age = |it: &Ledger<L>| (it.until, it.epoch);
+        let before = |later: Option<&Ledger<L>>| {
+            let is_earlier = |it: &&Ledger<L>| later.is_none_or(|later| age(it) < age(later));
             others.clone().filter(is_earlier).max_by_key(|it| age(it))
         };
         let others = core::iter::successors(before(None), |later| before(Some(later)));

@@ -1,4 +1,4 @@
-//! The reorder buffer (*lane*) of a `Client`, which allocates on demand. It has a record for every
+//! The reorder buffer (*lane*) of a `Client`, which allocates on demand. It has a ledger for every
 //! epoch (run) of its publisher, and adds orders while several epochs have facts that wait.
 
 use alloc::vec::Vec;
@@ -35,7 +35,7 @@ impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
             }
             self.refresh();
         }
-        if self.records.get(epoch).is_some() {
+        if self.ledgers.get(epoch).is_some() {
             return true;
         }
         self.advance(now.mono);
@@ -47,12 +47,12 @@ impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
         }
         self.knowledge = Knowledge::default();
         self.refresh();
-        self.records.get(epoch).is_some()
+        self.ledgers.get(epoch).is_some()
     }
 
     /// The edge of `epoch`, if the lane knows which number comes next.
     pub(crate) fn edge_of(&self, epoch: u64) -> Option<u64> {
-        self.records.get(epoch)?.edge()
+        self.ledgers.get(epoch)?.edge()
     }
 
     /// Whether facts of `epoch` wait for an earlier number. Without an epoch, any fact counts.

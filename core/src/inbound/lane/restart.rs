@@ -98,7 +98,7 @@ fn is_first_sighting(offer: &Offer) -> bool {
 
 impl<T, S: Slots<T>> Lane<T, S> {
     pub(super) fn judge_without_epoch(&mut self, mut offer: Offer, item: T) -> OfferResult<T> {
-        let before = (self.restart, self.records.leader);
+        let before = (self.restart, self.ledgers.leader);
         let mut epoch = self.assign_epoch(offer.seq, offer.until, offer.copy_possible);
         self.elect(epoch);
         let reused = self.was_delivered(epoch, offer.seq);
@@ -112,14 +112,14 @@ impl<T, S: Slots<T>> Lane<T, S> {
         }
         let result = self.judge(epoch, &offer, item);
         if matches!(result, OfferResult::Busy(_)) {
-            (self.restart, self.records.leader) = before;
+            (self.restart, self.ledgers.leader) = before;
         }
         result
     }
 
     /// Chooses the epoch of a fact that expires at `until`, and updates that epoch's rank.
     pub(super) fn assign_epoch(&mut self, seq: u64, until: WallMs, copy_possible: bool) -> u64 {
-        let mut known = self.records.guesses();
+        let mut known = self.ledgers.guesses();
         if until > self.until {
             known[2] = (0, None);
         } else if until <= self.restart.expiry_before {
@@ -133,7 +133,7 @@ impl<T, S: Slots<T>> Lane<T, S> {
             });
         }
         let epoch = self.guess.epoch_of(seq, &known);
-        if epoch == self.guess.next_epoch() && self.records.leader != 0 {
+        if epoch == self.guess.next_epoch() && self.ledgers.leader != 0 {
             self.restart.expiry_before = self.until;
             self.restart.mark_unconfirmed(epoch);
         }
@@ -150,15 +150,15 @@ impl<T, S: Slots<T>> Lane<T, S> {
         self.restart.confirm(epoch);
         if self.config.mode != Mode::LatestOnly && self.track(epoch).is_some() {
             // The epoch needs an edge at once, or its next facts would go to the old epoch.
-            self.with_record(epoch, |record| record.join_at(streak.last));
+            self.with_ledger(epoch, |ledger| ledger.join_at(streak.last));
         }
         epoch
     }
 
     fn was_delivered(&self, epoch: u64, seq: u64) -> bool {
-        (self.records.get(epoch)).is_some_and(|record| match self.config.mode {
-            Mode::LatestOnly => record.is_among_latest(seq),
-            _ => record.has_had(seq),
+        (self.ledgers.get(epoch)).is_some_and(|ledger| match self.config.mode {
+            Mode::LatestOnly => ledger.is_among_latest(seq),
+            _ => ledger.has_had(seq),
         })
     }
 }

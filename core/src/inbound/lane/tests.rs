@@ -97,11 +97,11 @@ fn tick(lane: &mut Lane<u32, impl Slots<u32>>, ms: u64) -> String {
     drain(lane)
 }
 
-/// Reduces a lane to its records, and activates it again.
+/// Reduces a lane to its ledgers, and activates it again.
 fn rewake(lane: &mut Growing, last_seen: Option<Instant>) {
-    let (records, now) = (core::mem::take(&mut lane.records), lane.clock);
+    let (ledgers, now) = (core::mem::take(&mut lane.ledgers), lane.clock);
     lane.renew(lane.config);
-    lane.wake(now, records, last_seen);
+    lane.wake(now, ledgers, last_seen);
 }
 
 fn due(lane: &Growing) -> Option<u64> {
@@ -238,7 +238,7 @@ fn third_epoch_replaces_the_least_recent_and_skips_its_gaps() {
         taken(&mut lane, 3, E3, 1),
         "SKIP(e1:2..2) D*(e1:3) RST(e3) D(e3:1)"
     );
-    // A replaced epoch keeps its record, so its facts are not delivered twice.
+    // A replaced epoch keeps its ledger, so its facts are not delivered twice.
     assert_eq!(lane.offer(at(4), fact(E1, 3), 0), OfferResult::Conflict(0));
     assert_eq!(taken(&mut lane, 5, E1, 2), "D*(e1:2)");
     assert_eq!(taken(&mut lane, 6, E1, 4), "D*(e1:4)");
@@ -433,7 +433,7 @@ fn closed_number_can_begin_an_epoch() {
 }
 
 #[test]
-fn the_records_alone_keep_every_epoch_and_every_hole() {
+fn the_ledgers_alone_keep_every_epoch_and_every_hole() {
     let mut lane = lane(Mode::Ordered);
     taken(&mut lane, 0, E1, 7);
     taken(&mut lane, 1, E2, 1);
@@ -562,7 +562,7 @@ fn no_fact_of_a_forgotten_epoch_is_behind_a_gap() {
     for epoch in [E2, E3] {
         taken(&mut lane, 0, epoch, 1);
     }
-    assert!(!lane.needs(E1), "a client may evict its record");
-    lane.records.remove(E1);
+    assert!(!lane.needs(E1), "a client may evict its ledger");
+    lane.ledgers.remove(E1);
     assert!(!lane.is_behind_gap(E1, 3));
 }

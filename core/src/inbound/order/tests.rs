@@ -231,7 +231,7 @@ fn fixed_storage_gives_up_its_lowest_holes_but_not_the_numbers_before_the_join()
         order.handle_timeout(ms(at + 250));
         drain(&mut order);
     }
-    assert!(order.record.has_had(14) && !order.record.has_had(16));
+    assert!(order.ledger.has_had(14) && !order.ledger.has_had(16));
     for seq in [2, 1, 4] {
         assert_eq!(order.offer(ms(9_000), seq, 0), OfferResult::Taken, "{seq}");
         assert_eq!(drain(&mut order), [(seq, seq, "late")]);
@@ -282,12 +282,12 @@ fn an_expired_number_counts_as_had_wherever_it_lies() {
     let mut sequence = at_one();
     offer(&mut sequence, 0, 2);
     sequence.handle_timeout(ms(250));
-    let Sequence { order, record } = &mut sequence;
-    assert!(order.close(record, ms(250), 5, false));
+    let Sequence { order, ledger } = &mut sequence;
+    assert!(order.close(ledger, ms(250), 5, false));
     for seq in [1, 5, 4, 3] {
-        assert!(order.close(record, ms(250), seq, true));
+        assert!(order.close(ledger, ms(250), seq, true));
     }
-    assert_eq!((record.edge(), record.open(true).count()), (Some(5), 0));
+    assert_eq!((ledger.edge(), ledger.open(true).count()), (Some(5), 0));
 }
 
 #[test]

@@ -9,27 +9,27 @@ use crate::base::time::Duration;
 #[cfg(feature = "alloc")]
 use crate::collections::list::HeapList;
 use crate::collections::list::List;
-use crate::inbound::record::{Record, Span};
+use crate::inbound::ledger::{Ledger, Span};
 use crate::wire::MAX_UNREPORTED;
 
-/// The storage for waiting facts. It also decides where a lane keeps its records.
+/// The storage for waiting facts. It also decides where a lane keeps its ledgers.
 pub trait Slots<T>: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]> {
-    /// The open ranges of one record.
+    /// The open ranges of one ledger.
     type Spans: List<Span>;
-    /// The records of one lane.
-    type Records: List<Record<Self::Spans>>;
+    /// The ledgers of one lane.
+    type Ledgers: List<Ledger<Self::Spans>>;
 }
 
 /// Without a heap, a lane remembers three epochs, each with as many open ranges as a checkpoint.
 impl<T, const N: usize> Slots<T> for [Option<OrderSlot<T>>; N] {
     type Spans = heapless::Vec<Span, { MAX_UNREPORTED + 1 }>;
-    type Records = heapless::Vec<Record<Self::Spans>, 3>;
+    type Ledgers = heapless::Vec<Ledger<Self::Spans>, 3>;
 }
 
 #[cfg(feature = "alloc")]
 impl<T> Slots<T> for alloc::vec::Vec<Option<OrderSlot<T>>> {
     type Spans = HeapList<Span>;
-    type Records = HeapList<Record<Self::Spans>>;
+    type Ledgers = HeapList<Ledger<Self::Spans>>;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

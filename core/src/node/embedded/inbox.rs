@@ -266,7 +266,7 @@ impl<'a> Inbox<'a> {
                     topic: &keyed.topic,
                     epoch,
                     seq,
-                    untold: keyed.lane.records.get(epoch)?.open(false).collect(),
+                    untold: keyed.lane.ledgers.get(epoch)?.open(false).collect(),
                 })
             })
         })

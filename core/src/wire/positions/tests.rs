@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::collections::list::HeapList;
-use crate::inbound::record::Spans;
+use crate::inbound::ledger::Spans;
 use crate::{RunId, WallMs};
 
 fn lane(publisher: u8, topic: &str, epoch: u64, seq: u64) -> LanePosition {

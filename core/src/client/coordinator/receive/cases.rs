@@ -132,7 +132,7 @@ impl Client {
     }
 
     /// Whether the client recognises the copies of a fact without a new entry in the cache. The
-    /// cache may have the fact of a forgotten sequence already, only the records recognise a copy
+    /// cache may have the fact of a forgotten sequence already, only the ledgers recognise a copy
     /// of an expired publication, and a view recognises copies itself.
     #[inline]
     pub(super) fn knows_copies(&self, fact: &mut Fact, fingerprint: &Fingerprint) -> bool {

@@ -1,17 +1,17 @@
-//! Keeps the records of all subscriptions within the two limits that they share.
+//! Keeps the ledgers of all subscriptions within the two limits that they share.
 //!
 //! Beyond `ClientLimits::resting_lanes`, `eviction` chooses the sequences to forget. Only the range
 //! of their epochs remains for each subscription. If a message may continue one of them, the
 //! application gets `Resynced`, which warns of a possible loss.
 //!
-//! The open ranges of all records have one budget, which is as large as `dedup_entries`. Beyond it,
-//! each record keeps an equal share of half the budget, so a publisher with many holes cannot push
+//! The open ranges of all ledgers have one budget, which is as large as `dedup_entries`. Beyond it,
+//! each ledger keeps an equal share of half the budget, so a publisher with many holes cannot push
 //! out those of another.
 
 use alloc::vec::Vec;
 
 use super::Lanes;
-use super::state::{LaneState, Record};
+use super::state::{LaneState, Ledger};
 use crate::api::notice::SequenceId;
 use crate::client::subscriptions::eviction::{self, Candidate};
 use crate::client::subscriptions::shared::Shared;
@@ -25,10 +25,10 @@ impl Lanes {
         let mut found = Vec::with_capacity(shared.resting);
         for (owner, lanes) in all.iter().enumerate() {
             for (id, key, state) in lanes.table.iter() {
-                let leader = state.records().leader;
-                for record in state.all_records().filter(|it| state.may_evict(it.epoch)) {
-                    let edge = record.edge().unwrap_or(0);
-                    let mut candidate = Candidate::new(record.epoch, edge, record.until);
+                let leader = state.ledgers().leader;
+                for ledger in state.all_ledgers().filter(|it| state.may_evict(it.epoch)) {
+                    let edge = ledger.edge().unwrap_or(0);
+                    let mut candidate = Candidate::new(ledger.epoch, edge, ledger.until);
                     candidate.is_superseded = candidate.ends_before(leader);
                     found.push((owner, key, candidate, id));
                 }
@@ -47,22 +47,22 @@ impl Lanes {
                 continue;
             };
             (shared.resting, shared.has_evicted) = (shared.resting - 1, true);
-            shared.ranges -= state.records_mut().remove(epoch);
+            shared.ranges -= state.ledgers_mut().remove(epoch);
             if let LaneState::Active(lane) = state {
-                lane.counted_records -= 1;
-            } else if state.rests() && state.records().list.count() == 0 {
+                lane.counted_ledgers -= 1;
+            } else if state.rests() && state.ledgers().list.count() == 0 {
                 lanes.remove(shared, id);
             }
         }
     }
 
-    /// The number of records that use the budget for open ranges.
+    /// The number of ledgers that use the budget for open ranges.
     pub(in crate::client::subscriptions) fn count_holed(&self) -> usize {
-        let records = self.table.iter().flat_map(|(.., lane)| lane.all_records());
-        records.filter(|record| record.extra_ranges() > 0).count()
+        let ledgers = self.table.iter().flat_map(|(.., lane)| lane.all_ledgers());
+        ledgers.filter(|ledger| ledger.extra_ranges() > 0).count()
     }
 
-    /// Lets each record keep `share` extra ranges. Returns the sequences that need `Resynced`.
+    /// Lets each ledger keep `share` extra ranges. Returns the sequences that need `Resynced`.
     #[cold]
     pub(in crate::client::subscriptions) fn give_up_ranges(
         &mut self,
@@ -70,21 +70,21 @@ impl Lanes {
         share: usize,
     ) -> Vec<SequenceId> {
         let mut resynced = Vec::new();
-        let is_over = |record: &&Record| record.extra_ranges() > share;
+        let is_over = |ledger: &&Ledger| ledger.extra_ranges() > share;
         let over = self.table.iter().flat_map(|(id, _, state)| {
-            (state.all_records().filter(is_over)).map(move |record| (id, record.epoch))
+            (state.all_ledgers().filter(is_over)).map(move |ledger| (id, ledger.epoch))
         });
         for (id, epoch) in Vec::from_iter(over) {
             if let Some((key, state)) = self.table.get_mut(id)
-                && let Some(record) = state.records_mut().list.find_mut(!epoch)
+                && let Some(ledger) = state.ledgers_mut().list.find_mut(!epoch)
             {
-                shared.ranges -= record.extra_ranges();
-                resynced.extend(record.give_up(share + 1).then(|| SequenceId {
+                shared.ranges -= ledger.extra_ranges();
+                resynced.extend(ledger.give_up(share + 1).then(|| SequenceId {
                     publisher: key.publisher,
                     topic: shared.topics.name(key.topic).into(),
                     epoch,
                 }));
-                shared.ranges += record.extra_ranges();
+                shared.ranges += ledger.extra_ranges();
             }
         }
         resynced

@@ -1,6 +1,6 @@
 //! The two forms of a *lane*, which orders the messages (*facts*) of one publisher on one topic.
 //!
-//! In both forms it has one record for each epoch (run) of that publisher. Only an *active* lane
+//! In both forms it has one ledger for each epoch (run) of that publisher. Only an *active* lane
 //! also has a reorder buffer.
 
 use alloc::boxed::Box;
@@ -9,17 +9,17 @@ use crate::base::time::Instant;
 use crate::client::subscriptions::active_lane::ActiveLane;
 use crate::collections::list::{HeapList, List};
 use crate::inbound::lane::REST_AFTER;
-use crate::inbound::record::{self, Span};
+use crate::inbound::ledger::{self, Span};
 
-pub(super) type Record = record::Record<HeapList<Span>>;
-pub(super) type Records = record::Records<HeapList<Record>>;
+pub(super) type Ledger = ledger::Ledger<HeapList<Span>>;
+pub(super) type Ledgers = ledger::Ledgers<HeapList<Ledger>>;
 
 /// When the last fact of an idle lane arrived, or why that no longer matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Seen(pub(super) Instant);
 
 impl Seen {
-    /// The lane rests, so its records can be evicted.
+    /// The lane rests, so its ledgers can be evicted.
     pub(super) const SILENT: Self = Self(Instant::from_micros(u64::MAX - 1));
     /// The lane rests, but belongs to a saved position, which has its own limit.
     pub(super) const SAVED: Self = Self(Instant::from_micros(u64::MAX));
@@ -31,7 +31,7 @@ impl Seen {
 
 #[derive(Debug)]
 pub(super) enum LaneState {
-    Idle(Records, Seen),
+    Idle(Ledgers, Seen),
     Active(Box<ActiveLane>),
 }
 
@@ -46,22 +46,22 @@ impl LaneState {
     }
 
     #[inline]
-    pub(super) fn records(&self) -> &Records {
+    pub(super) fn ledgers(&self) -> &Ledgers {
         match self {
-            Self::Idle(records, _) => records,
-            Self::Active(lane) => &lane.machine.records,
+            Self::Idle(ledgers, _) => ledgers,
+            Self::Active(lane) => &lane.machine.ledgers,
         }
     }
 
-    pub(super) fn records_mut(&mut self) -> &mut Records {
+    pub(super) fn ledgers_mut(&mut self) -> &mut Ledgers {
         match self {
-            Self::Idle(records, _) => records,
-            Self::Active(lane) => &mut lane.machine.records,
+            Self::Idle(ledgers, _) => ledgers,
+            Self::Active(lane) => &mut lane.machine.ledgers,
         }
     }
 
-    pub(super) fn all_records(&self) -> impl Iterator<Item = &Record> {
-        self.records().up_to(u64::MAX)
+    pub(super) fn all_ledgers(&self) -> impl Iterator<Item = &Ledger> {
+        self.ledgers().up_to(u64::MAX)
     }
 
     /// Whether it does not count against `ClientLimits::lanes`.
@@ -78,29 +78,29 @@ impl LaneState {
         }
     }
 
-    /// Whether the record of `epoch` counts against `ClientLimits::resting_lanes`.
+    /// Whether the ledger of `epoch` counts against `ClientLimits::resting_lanes`.
     pub(super) fn may_evict(&self, epoch: u64) -> bool {
         match self {
             Self::Idle(_, Seen::SAVED) => false,
-            Self::Idle(records, seen) => *seen == Seen::SILENT || epoch != records.leader,
+            Self::Idle(ledgers, seen) => *seen == Seen::SILENT || epoch != ledgers.leader,
             Self::Active(lane) => !lane.machine.needs(epoch),
         }
     }
 
-    /// The number of those records.
+    /// The number of those ledgers.
     pub(super) fn evictable(&self) -> usize {
-        let all = self.records().list.count();
+        let all = self.ledgers().list.count();
         match self {
             Self::Idle(_, Seen::SAVED) => 0,
             Self::Idle(_, Seen::SILENT) => all,
-            Self::Idle(records, _) => all - usize::from(records.leader != 0),
+            Self::Idle(ledgers, _) => all - usize::from(ledgers.leader != 0),
             Self::Active(lane) => all - lane.machine.needed(),
         }
     }
 
     /// The allocated bytes.
     pub(super) fn memory(&self) -> usize {
-        let ranges: usize = self.all_records().map(Record::memory).sum();
-        ranges + self.records().list.memory() + self.active().map_or(0, ActiveLane::memory)
+        let ranges: usize = self.all_ledgers().map(Ledger::memory).sum();
+        ranges + self.ledgers().list.memory() + self.active().map_or(0, ActiveLane::memory)
     }
 }

@@ -8,7 +8,7 @@ use super::Key;
 use crate::NodeId;
 use crate::base::time::WallMs;
 use crate::collections::list::{HeapList, List};
-use crate::inbound::record::{Span, Spans};
+use crate::inbound::ledger::{Span, Spans};
 
 type Ranges = HeapList<Span>;
 

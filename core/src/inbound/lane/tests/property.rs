@@ -227,7 +227,7 @@ fn output_is_independent_of_polling_and_timer_calls() {
     });
 }
 
-/// Whether a client would keep only the lane's records.
+/// Whether a client would keep only the lane's ledgers.
 fn is_idle(lane: &Growing) -> bool {
     lane.rest_at().is_some() && !lane.knows_more()
 }
@@ -235,8 +235,8 @@ fn is_idle(lane: &Growing) -> bool {
 /// Turns two of three offers to an idle lane into its next fact.
 fn often_next(lane: &Growing, op: &Op) -> Op {
     let leader = lane
-        .records
-        .get(lane.records.leader)
+        .ledgers
+        .get(lane.ledgers.leader)
         .filter(|_| is_idle(lane));
     match (op, leader.and_then(|it| Some((it.epoch, it.edge()?)))) {
         (Op::Offer { wait, offer }, Some((epoch, edge))) if offer.seq % 3 != 0 => {
@@ -252,7 +252,7 @@ fn often_next(lane: &Growing, op: &Op) -> Op {
 }
 
 #[test]
-fn the_records_of_an_idle_lane_decide_as_the_lane_does() {
+fn the_ledgers_of_an_idle_lane_decide_as_the_lane_does() {
     let latest = configs().prop_map(|config| LaneConfig {
         mode: Mode::LatestOnly,
         ..config
@@ -271,13 +271,13 @@ fn the_records_of_an_idle_lane_decide_as_the_lane_does() {
         for (number, op) in script.iter().filter(is_plain).enumerate() {
             let op = &often_next(&idling, op);
             if let (Op::Offer { offer, .. }, true) = (op, is_idle(&idling)) {
-                let mut records = Records {
-                    list: idling.records.list.clone(),
-                    leader: idling.records.leader,
+                let mut ledgers = Ledgers {
+                    list: idling.ledgers.list.clone(),
+                    leader: idling.ledgers.leader,
                 };
-                let is_next = records.pass_next(config.mode, (offer, offer.until), || Some(()));
+                let is_next = ledgers.pass_next(config.mode, (offer, offer.until), || Some(()));
                 let is_due =
-                    !plain.is_repeat(offer.epoch, offer.seq) && plain.records.leader == offer.epoch;
+                    !plain.is_repeat(offer.epoch, offer.seq) && plain.ledgers.leader == offer.epoch;
                 assert!(is_next.is_none() || is_due && plain.covers(offer.epoch, offer.seq - 1));
                 passed.set(passed.get() + is_next.iter().len());
             }

@@ -16,7 +16,7 @@ fn receive(lane: &mut Growing, ms: u64, offers: impl IntoIterator<Item = Offer>)
     let mut out = Vec::new();
     for offer in offers {
         out.push(offered(lane, ms, offer).1);
-        // A client keeps only the records whenever it can.
+        // A client keeps only the ledgers whenever it can.
         if lane.rest_at().is_some() && !lane.knows_more() {
             let last_seen = lane.last_seen();
             rewake(lane, Some(last_seen));
@@ -154,6 +154,6 @@ fn delayed_facts_copies_and_scattered_conflicts_are_no_restart() {
         });
         assert_eq!(receive(&mut lane, 2000, copies), "");
         assert_eq!(live(&mut lane, 3000, [10, 11, 13, 12]), "D(1:13)");
-        assert_eq!((lane.records.leader, lane.edge_of(1)), (1, Some(13)));
+        assert_eq!((lane.ledgers.leader, lane.edge_of(1)), (1, Some(13)));
     }
 }

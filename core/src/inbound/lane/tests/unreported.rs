@@ -126,7 +126,7 @@ fn unreported_numbers_survive_a_resume() {
     taken(&mut first, 300, E1, 4);
     taken(&mut first, 300, E1, 9);
     tick(&mut first, 550);
-    let untold = Vec::from_iter(first.records.get(E1).unwrap().open(false));
+    let untold = Vec::from_iter(first.ledgers.get(E1).unwrap().open(false));
     assert_eq!(untold, [(1, 3), (5, 6)]);
     let mut next = fixed();
     assert!(next.resume(E1, 9, &untold));

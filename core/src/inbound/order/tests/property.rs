@@ -84,7 +84,7 @@ fn compare<S: Slots<u32>>(
             Op::Close { wait, seq } => {
                 now += wait;
                 order.handle_timeout(ms(now));
-                let decided = order.record.covers(seq);
+                let decided = order.ledger.covers(seq);
                 let closed = order.close(ms(now), seq);
                 assert_eq!(closed, model.close(ms(now), seq), "{step} {op:?}");
                 seen[0] += u64::from(!closed);
@@ -149,7 +149,7 @@ fn compare<S: Slots<u32>>(
         assert_eq!(order.edge(), model.edge);
         assert_eq!(order.held(), model.held.len());
         assert_eq!(
-            Vec::from_iter(order.record.open(true)),
+            Vec::from_iter(order.ledger.open(true)),
             model.open,
             "{step} {op:?}"
         );

@@ -1,4 +1,4 @@
-//! An order together with the record that a lane would lend it.
+//! An order together with the ledger that a lane would lend it.
 
 use super::*;
 
@@ -11,21 +11,21 @@ pub(super) const CONFIG: OrderConfig = OrderConfig {
 
 pub(super) struct Sequence<S: Slots<u32>> {
     pub(super) order: Order<u32, S>,
-    pub(super) record: Record<S::Spans>,
+    pub(super) ledger: Ledger<S::Spans>,
 }
 
 impl Sequence<Vec<Option<OrderSlot<u32>>>> {
     pub(super) fn growing(config: OrderConfig) -> Self {
-        let (order, record) = (Order::growing(config), Record::new(0));
-        Self { order, record }
+        let (order, ledger) = (Order::growing(config), Ledger::new(0));
+        Self { order, ledger }
     }
 }
 
 impl<const N: usize> Sequence<[Option<OrderSlot<u32>>; N]> {
     pub(super) fn fixed(slots: [Option<OrderSlot<u32>>; N], config: OrderConfig) -> Self {
         let order = Order::new([slots, [const { None }; N]], config);
-        let record = Record::new(0);
-        Self { order, record }
+        let ledger = Ledger::new(0);
+        Self { order, ledger }
     }
 }
 
@@ -34,10 +34,10 @@ impl<S: Slots<u32>> Sequence<S> {
         if !self.order.can_switch() {
             return false;
         }
-        self.order.flush(&mut self.record);
-        (self.order.epoch, self.record) = (epoch, Record::new(epoch));
+        self.order.flush(&mut self.ledger);
+        (self.order.epoch, self.ledger) = (epoch, Ledger::new(epoch));
         if at_one {
-            self.record.join_at(1);
+            self.ledger.join_at(1);
         }
         true
     }
@@ -45,26 +45,26 @@ impl<S: Slots<u32>> Sequence<S> {
     /// Returns every repeat as a `Duplicate`.
     pub(super) fn offer(&mut self, now: Instant, seq: u64, item: u32) -> OfferResult<u32> {
         self.handle_timeout(now);
-        match self.record.has_had(seq) || self.order.holds(seq) {
+        match self.ledger.has_had(seq) || self.order.holds(seq) {
             true => OfferResult::Duplicate(item),
-            false => self.order.offer(&mut self.record, now, seq, item),
+            false => self.order.offer(&mut self.ledger, now, seq, item),
         }
     }
 
     pub(super) fn close(&mut self, now: Instant, seq: u64) -> bool {
-        self.order.close(&mut self.record, now, seq, false)
+        self.order.close(&mut self.ledger, now, seq, false)
     }
 
     pub(super) fn give_up(&mut self, now: Instant, seq: u64) -> bool {
-        self.order.give_up(&mut self.record, now, seq)
+        self.order.give_up(&mut self.ledger, now, seq)
     }
 
     pub(super) fn handle_timeout(&mut self, now: Instant) {
-        self.order.handle_timeout(&mut self.record, now);
+        self.order.handle_timeout(&mut self.ledger, now);
     }
 
     pub(super) fn edge(&self) -> Option<u64> {
-        self.record.edge()
+        self.ledger.edge()
     }
 }
 

@@ -1,12 +1,12 @@
 //! The reader's only memory of which messages (*facts*) it has had.
 //!
 //! A publisher numbers its facts on each topic, and starts again under a new *epoch* when it
-//! restarts. Each such *sequence* has one [`Record`]. A number lies above the record's *edge*, or
+//! restarts. Each such *sequence* has one [`Ledger`]. A number lies above the ledger's *edge*, or
 //! is *open*, or has been *had*. The reader delivers a fact only if its number has not been had, so
 //! no other table can cause a repeat. The edge and the open ranges are also the `seq` and `untold`
 //! of a saved position.
 //!
-//! A record that has too many open ranges gives some up, which then count as had. It begins with
+//! A ledger that has too many open ranges gives some up, which then count as had. It begins with
 //! those that have had their notice, so that no loss is silent.
 
 mod spans;
@@ -20,7 +20,7 @@ use crate::rules::twins::may_replace;
 
 /// Which numbers of one sequence are still to be delivered. `L` stores the open ranges.
 #[derive(Clone, Debug)]
-pub struct Record<L> {
+pub struct Ledger<L> {
     pub(crate) epoch: u64,
     /// Every number up to this one is open or had.
     edge: u64,
@@ -36,18 +36,18 @@ pub struct Record<L> {
     pub(crate) until: WallMs,
 }
 
-impl<L: List<Span>> Keyed for Record<L> {
+impl<L: List<Span>> Keyed for Ledger<L> {
     /// The greatest epoch comes first.
     fn key(&self) -> u64 {
         !self.epoch
     }
 }
 
-impl<L: List<Span>> Record<L> {
-    /// The most open ranges. A change may add one before the record gives another up.
+impl<L: List<Span>> Ledger<L> {
+    /// The most open ranges. A change may add one before the ledger gives another up.
     const MAX_OPEN: usize = L::CAPACITY - 1;
 
-    /// A record that joins its sequence at the first number that it passes.
+    /// A ledger that joins its sequence at the first number that it passes.
     pub(crate) fn new(epoch: u64) -> Self {
         Self {
             epoch,
@@ -59,9 +59,9 @@ impl<L: List<Span>> Record<L> {
         }
     }
 
-    /// The record of an earlier run, which has had all numbers up to `edge` except for `open`.
+    /// The ledger of an earlier run, which has had all numbers up to `edge` except for `open`.
     pub(crate) fn resumed(epoch: u64, edge: u64, open: &[Span], until: WallMs) -> Self {
-        let mut record = Self {
+        let mut ledger = Self {
             edge,
             told_from: edge.saturating_add(1),
             copies_to: edge,
@@ -69,9 +69,9 @@ impl<L: List<Span>> Record<L> {
             ..Self::new(epoch)
         };
         for &(first, last) in open.iter().take(Self::MAX_OPEN) {
-            record.open.include(first, last);
+            ledger.open.include(first, last);
         }
-        record
+        ledger
     }
 
     /// Expects `seq` next. The numbers before it are open, and get no notice.
@@ -214,24 +214,24 @@ impl<L: List<Span>> Record<L> {
     }
 }
 
-/// The records of one publisher on one topic, which `R` stores.
+/// The ledgers of one publisher on one topic, which `R` stores.
 #[derive(Debug, Default)]
-pub(crate) struct Records<R> {
+pub(crate) struct Ledgers<R> {
     pub(crate) list: R,
     /// The epoch whose facts are not late, or 0. In `latest_only`, it has delivered last.
     pub(crate) leader: u64,
 }
 
-impl<R> Records<R> {
+impl<R> Ledgers<R> {
     #[inline]
-    pub(crate) fn get<L: List<Span>>(&self, epoch: u64) -> Option<&Record<L>>
+    pub(crate) fn get<L: List<Span>>(&self, epoch: u64) -> Option<&Ledger<L>>
     where
-        R: List<Record<L>>,
+        R: List<Ledger<L>>,
     {
-        (self.list.first_from(!epoch)).filter(|record| record.epoch == epoch)
+        (self.list.first_from(!epoch)).filter(|ledger| ledger.epoch == epoch)
     }
 
-    /// Adds the record of an earlier run, as [`Record::resumed`] takes it.
+    /// Adds the ledger of an earlier run, as [`Ledger::resumed`] takes it.
     pub(crate) fn resume<L: List<Span>>(
         &mut self,
         epoch: u64,
@@ -239,32 +239,32 @@ impl<R> Records<R> {
         open: &[Span],
         until: WallMs,
     ) where
-        R: List<Record<L>>,
+        R: List<Ledger<L>>,
     {
-        self.list.add(Record::resumed(epoch, edge, open, until));
+        self.list.add(Ledger::resumed(epoch, edge, open, until));
         self.leader = self.leader.max(epoch);
     }
 
-    /// The records of the epochs up to `greatest`, in descending order.
+    /// The ledgers of the epochs up to `greatest`, in descending order.
     pub(crate) fn up_to<'a, L: List<Span> + 'a>(
         &'a self,
         greatest: u64,
-    ) -> impl Iterator<Item = &'a Record<L>> + Clone
+    ) -> impl Iterator<Item = &'a Ledger<L>> + Clone
     where
-        R: List<Record<L>>,
+        R: List<Ledger<L>>,
     {
         self.list.iter_from(!greatest)
     }
 
-    /// Removes a record, and returns its extra ranges. The greatest epoch follows a leader.
+    /// Removes a ledger, and returns its extra ranges. The greatest epoch follows a leader.
     pub(crate) fn remove<L: List<Span>>(&mut self, epoch: u64) -> usize
     where
-        R: List<Record<L>>,
+        R: List<Ledger<L>>,
     {
-        let ranges = self.get(epoch).map_or(0, Record::extra_ranges);
+        let ranges = self.get(epoch).map_or(0, Ledger::extra_ranges);
         self.list.delete(!epoch);
         if self.leader == epoch {
-            self.leader = self.list.first_from(0).map_or(0, |record| record.epoch);
+            self.leader = self.list.first_from(0).map_or(0, |ledger| ledger.epoch);
         }
         ranges
     }
