@@ -1,4 +1,4 @@
-//! Signs several publications at once, for both `publishing` and `calls`.
+//! Signs publications, singly or several at once, for both `publishing` and `calls`.
 //!
 //! A signature costs far more than a hash, so `PendingBatch` collects the bytes to be signed
 //! (`tbs`) of several publications and signs one hash tree over them. Each *member* still becomes
@@ -137,6 +137,49 @@ impl<Id> PendingBatch<Id> {
         });
         Ok(lengths.iter().map(|len| objects.split_to(*len)).collect())
     }
+}
+
+/// Signs drafts in as few batches as their realms and sizes allow, and passes each object to
+/// `emit` with the index of its draft. If the signer fails, that batch has no objects.
+pub(super) fn sign_together(
+    mut drafts: Vec<(usize, Draft<'_>)>,
+    signer: &dyn Signer,
+    mut emit: impl FnMut(usize, &[u8]),
+) {
+    let mut sign = |batch: &mut PendingBatch<usize>| {
+        for (index, object) in batch.sign(signer) {
+            if let Some(object) = object {
+                emit(index, &object);
+            }
+        }
+    };
+    let mut batch = PendingBatch::default();
+    while let Some(realm) = drafts.first().map(|(_, draft)| draft.realm) {
+        for (index, draft) in drafts.extract_if(.., |(_, draft)| draft.realm == realm) {
+            if !batch.has_room(realm, draft.object_len(signer.profile())) {
+                sign(&mut batch);
+            }
+            if batch.encode(&draft, None, signer).is_ok() {
+                batch.add(index);
+            }
+        }
+    }
+    sign(&mut batch);
+}
+
+/// Returns the singly signed object, which has `len` bytes.
+pub(super) fn sign_draft(
+    draft: &Draft<'_>,
+    seal: Option<&Seal<'_>>,
+    signer: &dyn Signer,
+    len: usize,
+) -> Result<Bytes, SealError> {
+    let mut object = Vec::with_capacity(len);
+    match seal {
+        Some(seal) => draft.sign_sealed(signer, seal, &mut object)?,
+        None => draft.sign(signer, &mut object)?,
+    }
+    Ok(object.into())
 }
 
 pub(super) fn sign_encoded(tbs: &[u8], signer: &dyn Signer) -> Result<Bytes, SignError> {

@@ -8,12 +8,13 @@ use alloc::boxed::Box;
 
 use super::epoch_clock::EpochClock;
 use super::send::{SealingKey, draft, object_len};
-use super::signing::{Outgoing, sign_draft};
+use super::signing::Outgoing;
 use super::{Publishing, SendContext};
 use crate::NodeId;
 use crate::api::action::Outcome;
 use crate::api::request::Publish;
 use crate::base::time::{Now, WallMs};
+use crate::client::batch::sign_draft;
 use crate::client::types::StationClocks;
 use crate::collections::btree::BTreeMap;
 use crate::crypto::{Seal, Subkey};

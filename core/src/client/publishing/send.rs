@@ -12,12 +12,13 @@
 use alloc::vec::Vec;
 
 use super::provisional::Provisional;
-use super::signing::{Outgoing, sign_draft};
+use super::signing::Outgoing;
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Publishing, SendContext};
 use crate::api::action::Outcome;
 use crate::api::request::Publish;
 use crate::base::time::{Now, WallMs};
+use crate::client::batch::sign_draft;
 use crate::client::config::{Batches, ClientConfig};
 use crate::client::types::LinkLoad;
 use crate::crypto::{Seal, SealError, Subkey};

@@ -4,7 +4,6 @@
 //! remembers that for `SINGLY_FOR`, after which the sequence tries batches again.
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 
 use bytes::Bytes;
 
@@ -13,8 +12,8 @@ use crate::base::time::Instant;
 use crate::client::batch::{SINGLY_FOR, sign_encoded};
 use crate::client::types::Signed;
 use crate::collections::btree::BTreeMap;
-use crate::crypto::{Seal, SealError, SignError, Signer};
-use crate::wire::{Draft, Object, Route};
+use crate::crypto::{SignError, Signer};
+use crate::wire::{Object, Route};
 
 /// An encoded publication.
 #[derive(Debug)]
@@ -44,21 +43,6 @@ impl Outgoing {
         }
         Ok(())
     }
-}
-
-/// Returns the singly signed object, which has `len` bytes.
-pub(super) fn sign_draft(
-    draft: &Draft<'_>,
-    seal: Option<&Seal<'_>>,
-    signer: &dyn Signer,
-    len: usize,
-) -> Result<Bytes, SealError> {
-    let mut object = Vec::with_capacity(len);
-    match seal {
-        Some(seal) => draft.sign_sealed(signer, seal, &mut object)?,
-        None => draft.sign(signer, &mut object)?,
-    }
-    Ok(object.into())
 }
 
 /// The sequences for which a station has asked for single signatures, by epoch.

@@ -15,12 +15,13 @@ use core::task::Waker;
 use bytes::Bytes;
 
 use super::send::{Departure, SMALL_PAYLOAD, SealingKey, draft, limit_without_link, object_len};
-use super::signing::{Outgoing, sign_draft};
+use super::signing::Outgoing;
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Publishing, SendContext};
 use crate::api::request::Publish;
 use crate::base::time::WallMs;
 use crate::client::batch::PendingBatch;
+use crate::client::batch::sign_draft;
 use crate::client::config::{Batches, ClientConfig};
 use crate::client::types::{Numbered, Settled, StoredPublication};
 use crate::crypto::Seal;
