@@ -2,21 +2,8 @@
 //! the client can warn of a `send` that has stalled.
 
 use super::Publishing;
-use super::unsettled::Audience;
+use super::unsettled::{Audience, Interest};
 use crate::{Instant, Ticket};
-
-/// Who waits for an outcome that the driver gets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Interest {
-    /// Nobody, because the caller of `send` has given up.
-    Abandoned,
-    /// An endpoint, for one of its submissions.
-    Endpoint,
-    /// The caller of `send`.
-    Send,
-    /// Whoever has the ticket.
-    Ticket,
-}
 
 /// The publications with [`Interest::Send`].
 #[derive(Debug, Default)]
