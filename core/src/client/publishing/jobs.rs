@@ -13,7 +13,7 @@ use alloc::string::String;
 
 use super::pauses::Pauses;
 use super::reassign::offer;
-use super::send::{SealingKey, draft, object_len};
+use super::signing::{SealingKey, draft, object_len};
 use super::unsettled::Audience;
 use super::{Interest, Publishing, SendContext};
 use crate::api::action::Outcome;

@@ -4,72 +4,12 @@
 //! epochs are *provisional* until `epoch_clock` has decided. None of them has left by then, so the
 //! client can give their sequences new epochs and sign them again. Their dates stay.
 
-use alloc::boxed::Box;
-
 use super::epoch_clock::EpochClock;
-use super::send::{SealingKey, draft, object_len};
-use super::signing::Outgoing;
 use super::{Publishing, SendContext};
-use crate::NodeId;
 use crate::api::action::Outcome;
-use crate::api::request::Publish;
-use crate::base::time::{Now, WallMs};
-use crate::client::batch::sign_draft;
+use crate::base::time::WallMs;
 use crate::client::types::StationClocks;
 use crate::collections::btree::BTreeMap;
-use crate::crypto::{Seal, Subkey};
-use crate::journal::record;
-use crate::rules::sequences::SequenceNumber;
-
-/// What it takes to encode a publication again.
-#[derive(Debug)]
-pub(super) struct Provisional {
-    request: Publish,
-    made_at: Now,
-    seq: u64,
-    key: Option<([u8; 8], Box<Subkey>)>,
-}
-
-impl Provisional {
-    #[cold]
-    pub(super) fn new(
-        made_at: Now,
-        request: &Publish,
-        seq: u64,
-        key: Option<SealingKey<'_>>,
-    ) -> Box<Self> {
-        Box::new(Self {
-            request: request.clone(),
-            made_at,
-            seq,
-            key: key.map(|(key_id, subkey)| (key_id, subkey.to_boxed())),
-        })
-    }
-
-    /// Replaces `outgoing` with the same publication in another epoch. It has no object if the
-    /// signer fails.
-    fn sign(&self, cx: &mut SendContext<'_>, node: NodeId, epoch: u64, outgoing: &mut Outgoing) {
-        let (request, seq) = (&self.request, self.seq);
-        record!(cx, {
-            let number = SequenceNumber {
-                epoch: outgoing.epoch,
-                seq,
-            };
-            Entry::Renumbered(Fact::requested(self.made_at, request, node, number), epoch)
-        });
-        let ttl_ms = request.ttl_left_ms(self.made_at).ok().flatten();
-        let number = SequenceNumber { epoch, seq };
-        let draft = draft(node, self.made_at.wall, request, number, ttl_ms);
-        let seal = self.key.as_ref().map(|(key_id, subkey)| Seal {
-            key_id: *key_id,
-            subkey,
-            entropy: cx.entropy.draw_for_nonce(),
-        });
-        let len = object_len(&draft, seal.is_some(), cx.config);
-        outgoing.object = sign_draft(&draft, seal.as_ref(), &*cx.config.signer.0, len).ok();
-        (outgoing.single_len, outgoing.epoch) = (len, epoch);
-    }
-}
 
 impl Publishing {
     /// Learns the stations' clocks after a handshake. Call `reassign` afterwards.

@@ -11,28 +11,24 @@
 
 use alloc::vec::Vec;
 
-use super::provisional::Provisional;
-use super::signing::Outgoing;
+use super::signing::{Outgoing, Provisional, SealingKey, draft, object_len};
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Publishing, SendContext};
 use crate::api::action::Outcome;
 use crate::api::request::Publish;
-use crate::base::time::{Now, WallMs};
+use crate::base::time::Now;
 use crate::client::batch::sign_draft;
 use crate::client::config::{Batches, ClientConfig};
 use crate::client::types::LinkLoad;
-use crate::crypto::{Seal, SealError, Subkey};
+use crate::crypto::{Seal, SealError};
 use crate::journal::record;
 use crate::rules::resend;
 use crate::rules::sequences::SequenceNumber;
-use crate::wire::{Body, DEFAULT_MAX_FRAME, Draft, MAX_HEAD, Route};
-use crate::{NodeId, Refusal, Ticket};
+use crate::wire::{DEFAULT_MAX_FRAME, MAX_HEAD, Route};
+use crate::{Refusal, Ticket};
 
 /// The largest payload to which `ClientLimits::batch_window` applies.
 pub(super) const SMALL_PAYLOAD: usize = 16 * 1024;
-
-/// The id of a group key and this node's subkey for it.
-pub(super) type SealingKey<'a> = ([u8; 8], &'a Subkey);
 
 /// When a new publication goes to its links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -307,36 +303,6 @@ impl Publishing {
             }
             unsettled.outgoing.object = object;
         }
-    }
-}
-
-#[inline]
-pub(super) fn draft(
-    publisher: NodeId,
-    published_at: WallMs,
-    request: &Publish,
-    number: SequenceNumber,
-    ttl_ms: Option<u32>,
-) -> Draft<'_> {
-    Draft {
-        realm: request.realm,
-        topic: &request.topic,
-        publisher,
-        epoch: Some(number.epoch),
-        seq: number.seq,
-        published_at,
-        ttl_ms,
-        one: request.one,
-        body: Body::Payload(&request.payload),
-    }
-}
-
-/// The length of the singly signed object.
-#[inline]
-pub(super) fn object_len(draft: &Draft<'_>, is_sealed: bool, config: &ClientConfig) -> usize {
-    match is_sealed {
-        true => draft.sealed_object_len(config.signer.0.profile()),
-        false => draft.object_len(config.signer.0.profile()),
     }
 }
 

@@ -1,4 +1,5 @@
-//! Holds an encoded publication, and signs it singly if it cannot join a batch.
+//! Drafts a publication and holds it once it is encoded. It is signed again if its epoch changes,
+//! or if a link cannot take its batch signature.
 //!
 //! A station asks for single signatures when a subscriber does not accept batches. `SinglySigned`
 //! remembers that for `SINGLY_FOR`, after which the sequence tries batches again.
@@ -7,13 +8,21 @@ use alloc::boxed::Box;
 
 use bytes::Bytes;
 
-use super::provisional::Provisional;
-use crate::base::time::Instant;
-use crate::client::batch::{SINGLY_FOR, sign_encoded};
+use super::SendContext;
+use crate::NodeId;
+use crate::api::request::Publish;
+use crate::base::time::{Instant, Now, WallMs};
+use crate::client::batch::{SINGLY_FOR, sign_draft, sign_encoded};
+use crate::client::config::ClientConfig;
 use crate::client::types::Signed;
 use crate::collections::btree::BTreeMap;
-use crate::crypto::{SignError, Signer};
-use crate::wire::{Object, Route};
+use crate::crypto::{Seal, SignError, Signer, Subkey};
+use crate::journal::record;
+use crate::rules::sequences::SequenceNumber;
+use crate::wire::{Body, Draft, Object, Route};
+
+/// The id of a group key and this node's subkey for it.
+pub(super) type SealingKey<'a> = ([u8; 8], &'a Subkey);
 
 /// An encoded publication.
 #[derive(Debug)]
@@ -42,6 +51,92 @@ impl Outgoing {
             self.object = Some(sign_encoded(object.tbs, signer)?);
         }
         Ok(())
+    }
+}
+
+/// What it takes to encode a publication again.
+#[derive(Debug)]
+pub(super) struct Provisional {
+    request: Publish,
+    made_at: Now,
+    seq: u64,
+    key: Option<([u8; 8], Box<Subkey>)>,
+}
+
+impl Provisional {
+    #[cold]
+    pub(super) fn new(
+        made_at: Now,
+        request: &Publish,
+        seq: u64,
+        key: Option<SealingKey<'_>>,
+    ) -> Box<Self> {
+        Box::new(Self {
+            request: request.clone(),
+            made_at,
+            seq,
+            key: key.map(|(key_id, subkey)| (key_id, subkey.to_boxed())),
+        })
+    }
+
+    /// Replaces `outgoing` with the same publication in another epoch. It has no object if the
+    /// signer fails.
+    pub(super) fn sign(
+        &self,
+        cx: &mut SendContext<'_>,
+        node: NodeId,
+        epoch: u64,
+        outgoing: &mut Outgoing,
+    ) {
+        let (request, seq) = (&self.request, self.seq);
+        record!(cx, {
+            let number = SequenceNumber {
+                epoch: outgoing.epoch,
+                seq,
+            };
+            Entry::Renumbered(Fact::requested(self.made_at, request, node, number), epoch)
+        });
+        let ttl_ms = request.ttl_left_ms(self.made_at).ok().flatten();
+        let number = SequenceNumber { epoch, seq };
+        let draft = draft(node, self.made_at.wall, request, number, ttl_ms);
+        let seal = self.key.as_ref().map(|(key_id, subkey)| Seal {
+            key_id: *key_id,
+            subkey,
+            entropy: cx.entropy.draw_for_nonce(),
+        });
+        let len = object_len(&draft, seal.is_some(), cx.config);
+        outgoing.object = sign_draft(&draft, seal.as_ref(), &*cx.config.signer.0, len).ok();
+        (outgoing.single_len, outgoing.epoch) = (len, epoch);
+    }
+}
+
+#[inline]
+pub(super) fn draft(
+    publisher: NodeId,
+    published_at: WallMs,
+    request: &Publish,
+    number: SequenceNumber,
+    ttl_ms: Option<u32>,
+) -> Draft<'_> {
+    Draft {
+        realm: request.realm,
+        topic: &request.topic,
+        publisher,
+        epoch: Some(number.epoch),
+        seq: number.seq,
+        published_at,
+        ttl_ms,
+        one: request.one,
+        body: Body::Payload(&request.payload),
+    }
+}
+
+/// The length of the singly signed object.
+#[inline]
+pub(super) fn object_len(draft: &Draft<'_>, is_sealed: bool, config: &ClientConfig) -> usize {
+    match is_sealed {
+        true => draft.sealed_object_len(config.signer.0.profile()),
+        false => draft.object_len(config.signer.0.profile()),
     }
 }
 

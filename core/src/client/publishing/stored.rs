@@ -14,8 +14,8 @@ use core::task::Waker;
 
 use bytes::Bytes;
 
-use super::send::{Departure, SMALL_PAYLOAD, SealingKey, draft, limit_without_link, object_len};
-use super::signing::Outgoing;
+use super::send::{Departure, SMALL_PAYLOAD, limit_without_link};
+use super::signing::{Outgoing, SealingKey, draft, object_len};
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Publishing, SendContext};
 use crate::api::request::Publish;
