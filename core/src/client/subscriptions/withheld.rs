@@ -13,12 +13,11 @@
 
 use alloc::string::String;
 
-use super::marks::Marks;
+use super::marks::{Marks, may_open_later};
 use crate::NodeId;
 use crate::api::delivery::Delivery;
 use crate::api::limits::fleet::{SEQUENCES, room_for};
 use crate::base::time::WallMs;
-use crate::code::UnopenedReason;
 use crate::collections::btree::{Entry, TreeMap};
 use crate::collections::list::{HeapList, List};
 use crate::inbound::ledger::{Span, Spans};
@@ -56,21 +55,10 @@ impl Withheld {
         self.sequences.is_empty()
     }
 
-    /// Whether a later run may open a fact that is unopened for this reason.
-    pub(super) fn keeps(&self, reason: UnopenedReason) -> bool {
-        match reason {
-            // After three refusals, the keyring gives this reason without asking.
-            UnopenedReason::UnknownPeriod => !self.is_empty(),
-            _ => reason.is_passing() || reason.refuses_token(),
-        }
-    }
-
     /// Records a fact if it is unopened and a later run may open it.
     pub(super) fn insert_unopened(&mut self, now: WallMs, fact: &Delivery) {
-        if fact
-            .unopened()
-            .is_some_and(|(reason, _)| self.keeps(reason))
-        {
+        let may_open = |(reason, _)| may_open_later(reason, !self.is_empty());
+        if fact.unopened().is_some_and(may_open) {
             self.insert(now, fact);
         }
     }
