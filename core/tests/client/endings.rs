@@ -105,6 +105,15 @@ fn a_drained_subscription_still_gives_its_position() {
 }
 
 #[test]
+fn a_subscription_whose_items_are_discarded_leaves_no_position() {
+    let mut node = Node::with(base_config(signer(1)), 0, open().committing());
+    let (client, stream) = (&mut node.client, node.stream);
+    client.unsubscribe(at(0), stream).unwrap();
+    client.discard_items(stream);
+    assert_eq!(client.checkpoint(stream), Err(Misuse::DeadHandle));
+}
+
+#[test]
 fn the_oldest_position_of_a_drained_subscription_makes_room_for_a_new_subscription() {
     let mut limits = ClientLimits::default();
     limits.subscriptions = 3;

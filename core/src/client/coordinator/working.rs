@@ -100,12 +100,12 @@ impl Client {
     /// Drops the items and the position of a subscription that has ended, and counts its jobs.
     #[doc(hidden)]
     pub fn discard_items(&mut self, reader: SubscriptionId) {
+        self.subscriptions.forget_last_position(reader);
         while let Some(item) = self.poll_item(reader) {
             if let (Item::Fact(fact), Some(workers)) = (item, self.workers.state_mut()) {
                 workers.discarded += u64::from(fact.anycast());
             }
         }
-        self.subscriptions.forget_last_position(reader);
     }
 
     /// Whether a station has yet to be told that the program has its last job.
