@@ -25,7 +25,6 @@ use crate::client::types::ANSWER_TIMEOUT;
 use crate::code::PublishRefusal::{self, Draining, NoWorker, QueueFull};
 use crate::collections::btree::BTreeMap;
 use crate::collections::sort;
-use crate::crypto::Seal;
 use crate::journal::record;
 use crate::rules::resend::RETRY_AFTER;
 use crate::rules::sequences::SequenceNumber;
@@ -259,11 +258,7 @@ impl Publishing {
         let (epoch, seq) = (outgoing.epoch, job.seq);
         let number = SequenceNumber { epoch, seq };
         let draft = draft(self.node, cx.now.wall, &job.request, number, None);
-        let seal = key.map(|(key_id, subkey)| Seal {
-            key_id,
-            subkey,
-            entropy: cx.entropy.draw_for_nonce(),
-        });
+        let seal = key.map(|key| cx.seal(key));
         let len = object_len(&draft, seal.is_some(), cx.config);
         let object = sign_draft(&draft, seal.as_ref(), &*cx.config.signer.0, len).ok()?;
         (outgoing.object, outgoing.single_len, job.signed_at) = (Some(object), len, cx.now.wall);

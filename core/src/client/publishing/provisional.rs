@@ -57,10 +57,10 @@ impl Publishing {
         for &(_, ticket) in &self.needs_link {
             if let Some(unsettled) = self.unsettled.get_mut(ticket)
                 && unsettled.is_resending()
-                && let Some(provisional) = unsettled.outgoing.provisional.take()
+                && unsettled.outgoing.provisional.is_some()
             {
                 let epoch = new_epoch(unsettled.outgoing.epoch);
-                provisional.sign(cx, self.node, epoch, &mut unsettled.outgoing);
+                unsettled.outgoing.renumber(cx, self.node, epoch);
                 if unsettled.outgoing.object.is_none() {
                     self.signatures_failed += 1;
                     unsettled.decide(Outcome::Unknown);

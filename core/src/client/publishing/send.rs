@@ -20,7 +20,7 @@ use crate::base::time::Now;
 use crate::client::batch::sign_draft;
 use crate::client::config::{Batches, ClientConfig};
 use crate::client::types::LinkLoad;
-use crate::crypto::{Seal, SealError};
+use crate::crypto::SealError;
 use crate::journal::record;
 use crate::rules::resend;
 use crate::rules::sequences::SequenceNumber;
@@ -208,10 +208,8 @@ impl Publishing {
     ) -> Result<Outgoing, Refusal> {
         let ttl_ms = request.ttl_left_ms(cx.now)?;
         let draft = draft(self.node, cx.now.wall, request, number, ttl_ms);
-        let (signer, len) = (
-            &*cx.config.signer.0,
-            object_len(&draft, key.is_some(), cx.config),
-        );
+        let signer = &*cx.config.signer.0;
+        let len = object_len(&draft, key.is_some(), cx.config);
         let limit = match self.loads.iter().map(|load| load.max_len).min() {
             Some(limit) => limit as u32,
             None if cx.config.resend_for.is_none() => 0,
@@ -220,11 +218,7 @@ impl Publishing {
         if len > limit as usize {
             return Err(Refusal::TooLarge { limit });
         }
-        let seal = key.map(|(key_id, subkey)| Seal {
-            key_id,
-            subkey,
-            entropy: cx.entropy.draw_for_nonce(),
-        });
+        let seal = key.map(|key| cx.seal(key));
         let fits = self.loads.iter().all(|load| load.fits_batched(len));
         let object = if may_batch && fits {
             if !self.batch.has_room(request.realm, len) {

@@ -24,6 +24,18 @@ use crate::wire::{Body, Draft, Object, Route};
 /// The id of a group key and this node's subkey for it.
 pub(super) type SealingKey<'a> = ([u8; 8], &'a Subkey);
 
+impl SendContext<'_> {
+    /// Adds fresh entropy to a key, for one publication.
+    #[inline]
+    pub(super) fn seal<'k>(&mut self, (key_id, subkey): SealingKey<'k>) -> Seal<'k> {
+        Seal {
+            key_id,
+            subkey,
+            entropy: self.entropy.draw_for_nonce(),
+        }
+    }
+}
+
 /// An encoded publication.
 #[derive(Debug)]
 pub(super) struct Outgoing {
@@ -52,6 +64,25 @@ impl Outgoing {
         }
         Ok(())
     }
+
+    /// Signs a provisional publication again in another epoch. It has no object if that fails.
+    pub(super) fn renumber(&mut self, cx: &mut SendContext<'_>, node: NodeId, epoch: u64) {
+        let Some(provisional) = self.provisional.take() else {
+            return;
+        };
+        let (request, made_at, seq) = (&provisional.request, provisional.made_at, provisional.seq);
+        let number = |epoch| SequenceNumber { epoch, seq };
+        record!(cx, {
+            let fact = Fact::requested(made_at, request, node, number(self.epoch));
+            Entry::Renumbered(fact, epoch)
+        });
+        let ttl_ms = request.ttl_left_ms(made_at).ok().flatten();
+        let draft = draft(node, made_at.wall, request, number(epoch), ttl_ms);
+        let seal = (provisional.key.as_ref()).map(|(id, subkey)| cx.seal((*id, subkey)));
+        let len = object_len(&draft, seal.is_some(), cx.config);
+        self.object = sign_draft(&draft, seal.as_ref(), &*cx.config.signer.0, len).ok();
+        (self.single_len, self.epoch) = (len, epoch);
+    }
 }
 
 /// What it takes to encode a publication again.
@@ -77,36 +108,6 @@ impl Provisional {
             seq,
             key: key.map(|(key_id, subkey)| (key_id, subkey.to_boxed())),
         })
-    }
-
-    /// Replaces `outgoing` with the same publication in another epoch. It has no object if the
-    /// signer fails.
-    pub(super) fn sign(
-        &self,
-        cx: &mut SendContext<'_>,
-        node: NodeId,
-        epoch: u64,
-        outgoing: &mut Outgoing,
-    ) {
-        let (request, seq) = (&self.request, self.seq);
-        record!(cx, {
-            let number = SequenceNumber {
-                epoch: outgoing.epoch,
-                seq,
-            };
-            Entry::Renumbered(Fact::requested(self.made_at, request, node, number), epoch)
-        });
-        let ttl_ms = request.ttl_left_ms(self.made_at).ok().flatten();
-        let number = SequenceNumber { epoch, seq };
-        let draft = draft(node, self.made_at.wall, request, number, ttl_ms);
-        let seal = self.key.as_ref().map(|(key_id, subkey)| Seal {
-            key_id: *key_id,
-            subkey,
-            entropy: cx.entropy.draw_for_nonce(),
-        });
-        let len = object_len(&draft, seal.is_some(), cx.config);
-        outgoing.object = sign_draft(&draft, seal.as_ref(), &*cx.config.signer.0, len).ok();
-        (outgoing.single_len, outgoing.epoch) = (len, epoch);
     }
 }
 

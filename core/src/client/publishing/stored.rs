@@ -24,7 +24,6 @@ use crate::client::batch::PendingBatch;
 use crate::client::batch::sign_draft;
 use crate::client::config::{Batches, ClientConfig};
 use crate::client::types::{Numbered, Settled, StoredPublication};
-use crate::crypto::Seal;
 use crate::rules::sequences::SequenceNumber;
 use crate::wire::{NUMBER_LIMIT, Object, Route};
 use crate::{NodeId, Refusal};
@@ -101,11 +100,7 @@ impl Signing {
         let ttl_ms = fact.request.ttl_ms()?;
         let draft = draft(self.node, cx.now.wall, &fact.request, fact.number, ttl_ms);
         let len = object_len(&draft, key.is_some(), cx.config);
-        let seal = key.map(|(key_id, subkey)| Seal {
-            key_id,
-            subkey,
-            entropy: cx.entropy.draw_for_nonce(),
-        });
+        let seal = key.map(|key| cx.seal(key));
         if cx.config.batches != Batches::Sign {
             return sign_draft(&draft, seal.as_ref(), signer, len).or(Err(Refusal::Signer));
         }
