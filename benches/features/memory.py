@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 from processes import DONE, Process, ready
-from rows import BLOCKING, PYTHON, Work
+from rows import BLOCKING, PYTHON, TIDINGS, Work
 
 STREAM = Work("a long stream", "submit", "read", 2_000_000, private=False)
 # The most growth of a process after the first fifth of the run.
@@ -19,7 +19,7 @@ def mebibytes(process: Process) -> float:
 
 
 def is_flat(language: str) -> bool:
-    with ready("tidings", language, STREAM) as parts:
+    with ready(TIDINGS, language, STREAM) as parts:
         clients = {"reader": parts["receivers"][0], "publisher": parts["sender"][0]}
         samples: dict[str, list[float]] = {role: [] for role in clients}
         for client in clients.values():

@@ -7,6 +7,7 @@ can be read.
 """
 
 import json
+import os
 import re
 import select
 import subprocess
@@ -18,9 +19,9 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from rows import JAVASCRIPT, RUST, Work
+from rows import BASELINE, JAVASCRIPT, NATS, RUST, SIGNING, TIDINGS, Work
 
-HERE = Path(__file__).resolve().parent
+ROOT = Path(__file__).resolve().parents[2]
 # The seconds for which a process may be silent.
 PATIENCE = 300
 DONE = r"(?m)^done$"
@@ -31,11 +32,25 @@ CERTIFY = (
 )
 
 
+def source(system: str) -> Path:
+    """The tree whose clients a system runs. `run` has built that of the baseline."""
+    return Path(os.environ["BASELINE_TREE"]) if system == BASELINE else ROOT
+
+
+def environment(system: str) -> dict[str, str]:
+    """The variables with which a process finds the command and the Python package of a system."""
+    if system != BASELINE:
+        return dict(os.environ)
+    target = source(system) / "target"
+    path = f"{target / 'release'}:{os.environ['PATH']}"
+    return os.environ | {"PATH": path, "PYTHONPATH": str(target / "python/release")}
+
+
 class Process:
-    def __init__(self, arguments: list[str], folder: Path) -> None:
-        pipe = subprocess.PIPE
+    def __init__(self, arguments: list[str], folder: Path, env: dict[str, str]) -> None:
+        pipe, both = subprocess.PIPE, subprocess.STDOUT
         self.child = subprocess.Popen(
-            arguments, bufsize=0, cwd=folder, stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT
+            arguments, bufsize=0, cwd=folder, env=env, stdin=pipe, stdout=pipe, stderr=both
         )
         self.output = ""
 
@@ -74,24 +89,33 @@ class Run:
     service: str = ""
     members: int = 0
 
+    @property
+    def is_nats(self) -> bool:
+        return self.system in (NATS, SIGNING)
+
     def start(self, arguments: list[str]) -> Process:
-        process = Process(arguments, self.folder)
+        process = Process(arguments, self.folder, environment(self.system))
         self.stack.enter_context(process.child)
         self.stack.callback(process.child.kill)
         return process
 
     def output(self, line: str) -> str:
-        done = subprocess.run(line.split(), cwd=self.folder, capture_output=True, check=False)
+        words, env = line.split(), environment(self.system)
+        done = subprocess.run(words, cwd=self.folder, env=env, capture_output=True, check=False)
         if done.returncode:
             sys.exit(f"`{line}` has failed:\n{done.stderr.decode()}")
         return done.stdout.decode()
 
     def server(self) -> Process:
-        if self.system == "nats":
+        if self.is_nats:
             line, ready = "nats-server -js -sd data -a 127.0.0.1 -p -1", r"(127\.0\.0\.1:\d+)\s"
             if self.work.private:
                 self.output(CERTIFY)
                 line += " --tls --tlscert server.pem --tlskey server.key"
+            # JetStream can only sync each message or none, which would be unfair to its streams.
+            if self.system == SIGNING and self.work.awaits_each:
+                (self.folder / "nats.conf").write_text("jetstream { sync_interval: always }")
+                line += " -c nats.conf"
         elif self.work.private:
             line = "tidings up team --group bench/load --keep 7d --listen tls://127.0.0.1:0"
             ready = "group bench/load is (ready)"
@@ -100,21 +124,21 @@ class Run:
             ready = r"(tcp://\w+@127\.0\.0\.1:\d+)\s"
         server = self.start(line.split())
         self.address = server.expect(ready)[1]
-        if self.system == "nats":
+        if self.is_nats:
             server.expect("Server is ready")
             self.prepare("create")
         return server
 
     def client(self, language: str, role: str) -> Process:
         address = self.address
-        if self.system == "tidings" and self.work.private:
+        if not self.is_nats and self.work.private:
             self.members += 1
             address = f"member{self.members}.json"
             invitation = self.output(f"tidings invite team member{self.members} --json")
             (self.folder / address).touch(0o600)
             (self.folder / address).write_text(invitation)
         job = asdict(self.work) | {
-            "system": self.system,
+            "system": self.system if self.is_nats else TIDINGS,
             "language": language,
             "role": role,
             "address": address,
@@ -124,10 +148,11 @@ class Run:
             "service": self.service,
             "at_once": self.work.at_once,
         }
+        tree = source(self.system)
         program = {
             RUST: ["tidings-bench-features"],
-            JAVASCRIPT: ["node", str(HERE.parents[1] / "drivers/js/bench/client.js")],
-        }.get(language, [sys.executable, str(HERE / "client.py")])
+            JAVASCRIPT: ["node", str(tree / "drivers/js/bench/client.js")],
+        }.get(language, [sys.executable, str(tree / "benches/features/client.py")])
         client = self.start([*program, json.dumps(job)])
         self.service = client.expect(r"(?m)^ready ?(\w*)\n")[1]
         return client

@@ -3,6 +3,8 @@
 from dataclasses import dataclass
 
 RUST, PYTHON, BLOCKING, JAVASCRIPT = "Rust", "Python", "Python, blocking", "JavaScript"
+# The systems: this tree, an earlier commit, NATS, and NATS whose clients sign and verify.
+TIDINGS, BASELINE, NATS, SIGNING = "tidings", "baseline", "nats", "signing"
 KIB = 1024
 
 
@@ -28,25 +30,32 @@ class Work:
     idle: int = 0
     # Otherwise the station admits everybody, and neither system encrypts.
     private: bool = True
+    # Whether the Rust row also runs beside NATS whose clients sign.
+    signed: bool = False
     languages: tuple[str, ...] = (RUST, PYTHON, JAVASCRIPT)
+
+    @property
+    def awaits_each(self) -> bool:
+        """Whether each fact is stored before the next is sent, so that each has its own sync."""
+        return "send" in (self.sender, self.filler)
 
     @property
     def at_once(self) -> int:
         """The most requests without an answer. In a stream, tidings sets its own limit."""
         if self.sender == "call":
             return self.calls
-        if "send" in (self.sender, self.filler):
+        if self.awaits_each:
             return 1
         return min(1000, 8 * KIB * KIB // self.size)
 
 
 _BOTH_PYTHONS = (PYTHON, BLOCKING)
 WORKS = [
-    Work("send, 16 B", "send", "read", 1500, 16),
+    Work("send, 16 B", "send", "read", 1500, 16, signed=True),
     Work("send, 47 KiB", "send", "read", 400, 47 * KIB),
-    Work("send to 50 readers", "send", "read", 200, receivers=50, languages=(RUST,)),
+    Work("send to 50 readers", "send", "read", 200, receivers=50, signed=True, languages=(RUST,)),
     Work("submit, 16 B", "submit", "read", 30_000, 16),
-    Work("submit, 256 B", "submit", "read", 30_000),
+    Work("submit, 256 B", "submit", "read", 30_000, signed=True),
     Work("submit, only 70 facts", "submit", "read", 70),
     Work("submit, 5,300 B", "submit", "read", 6000, 5300),
     Work("submit, 64 KiB", "submit", "read", 800, 64 * KIB),
@@ -54,13 +63,13 @@ WORKS = [
     Work("submit, nested", "submit", "read", 4000, 23, nested=True),
     Work("read, 700 B", "submit", "read", 30_000, 700, rust_sends=True),
     Work("read beside 200 idle readers", "send", "read", 1000, idle=200, languages=(PYTHON,)),
-    Work("replay", None, "replay", 40_000, filler="submit"),
+    Work("replay", None, "replay", 40_000, filler="submit", signed=True),
     Work("replay, 210 KiB", None, "replay", 200, 210 * KIB, filler="submit"),
-    Work("replay of facts sent singly", None, "replay", 3000, filler="send"),
+    Work("replay of facts sent singly", None, "replay", 3000, filler="send", signed=True),
     Work("view of 10,000 topics", None, "view", 10_000, 40, filler="set"),
     Work("view of 100,000 topics", None, "view", 100_000, 40, filler="set"),
-    Work("calls, one at a time", "call", "serve", 1500, 100),
-    Work("calls, 50 at once", "call", "serve", 10_000, 100, calls=50),
+    Work("calls, one at a time", "call", "serve", 1500, 100, signed=True),
+    Work("calls, 50 at once", "call", "serve", 10_000, 100, calls=50, signed=True),
     Work("calls, 37 KiB", "call", "serve", 500, 37 * KIB, calls=7),
     Work("jobs", "assign", "work", 3000),
     Work("outbox", "outbox", "read", 15_000, languages=(RUST, PYTHON)),
@@ -69,7 +78,7 @@ WORKS = [
     Work("submit, open realm", "submit", "read", 40_000, private=False, languages=_BOTH_PYTHONS),
 ]
 
-# The most CPU as a multiple of the peer's, for all processes of a row or for one part.
+# The most CPU as a multiple of that of NATS, for all processes of a row or for one part.
 TARGETS = [
     ("Rust: jobs", "all", 2),
     ("Python: jobs", "all", 2),
@@ -86,6 +95,12 @@ TARGETS = [
     ("Python, blocking: send, open realm", "sender", 0.7),
     ("Python, blocking: submit, open realm", "sender", 0.3),
     ("Python, blocking: submit, open realm", "receivers", 0.6),
+]
+# The same, as a multiple of the CPU of NATS whose clients sign.
+SIGNING_TARGETS = [
+    ("Rust: submit, 256 B", "all", 0.3),
+    ("Rust: send, 16 B", "all", 1.3),
+    ("Rust: replay of facts sent singly", "all", 1.3),
 ]
 # The most CPU of the first row as a multiple of the second's.
 GROWTH = [("JavaScript: view of 100,000 topics", "JavaScript: view of 10,000 topics", 13)]

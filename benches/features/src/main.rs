@@ -2,6 +2,7 @@
 
 mod nats;
 mod payload;
+mod signing;
 mod tidings;
 
 use serde::Deserialize;
@@ -28,7 +29,7 @@ fn main() -> Result {
     let runtime = tokio::runtime::Runtime::new()?;
     runtime.block_on(runtime.spawn(async move {
         match job.system.as_str() {
-            "nats" => nats::run(&job).await,
+            "nats" | "signing" => nats::run(&job).await,
             _ => tidings::run(&job).await,
         }
     }))?

@@ -1,4 +1,4 @@
-//! Plays each role with async-nats.
+//! Plays each role with async-nats. Facts and calls have signatures if the job asks for them.
 
 use std::collections::VecDeque;
 
@@ -9,6 +9,7 @@ use async_nats::{Client, ConnectOptions, Subject};
 use futures_util::StreamExt;
 
 use crate::payload::{Order, bytes, check_bytes, check_job};
+use crate::signing::Signing;
 use crate::{Job, Result, call_all, report};
 
 const SUBJECT: Subject = Subject::from_static("bench.data");
@@ -25,7 +26,7 @@ pub(crate) async fn run(job: &Job) -> Result {
         return report("done").await;
     }
     let client = connect(job).await?;
-    let context = jetstream::new(client.clone());
+    let (context, signing) = (jetstream::new(client.clone()), Signing::new(job));
     if job.role == "read" {
         let messages = subscribe(&client, &context).await?;
         report("ready").await?;
@@ -42,7 +43,11 @@ pub(crate) async fn run(job: &Job) -> Result {
         for _ in 0..job.count {
             let request = requests.next().await.ok_or("the subscription has ended")?;
             let inbox = request.reply.ok_or("a request has no inbox")?;
-            client.publish(inbox, request.payload).await?;
+            let reply = match signing.is_on() {
+                true => signing.sign(signing.verify(&request.payload)?.to_vec()).into(),
+                false => request.payload,
+            };
+            client.publish(inbox, reply).await?;
         }
         return report("done").await;
     }
@@ -52,9 +57,10 @@ pub(crate) async fn run(job: &Job) -> Result {
         "replay" => return read(job, subscribe(&client, &context).await?).await,
         "view" => return view(job, &context).await,
         "call" => {
-            let client = &client;
+            let (client, signing) = (&client, &signing);
             call_all(job, |body| async move {
-                Ok(client.request("echo", body.into()).await?.payload)
+                let reply = client.request("echo", signing.sign(body).into()).await?;
+                Ok(reply.payload.slice_ref(signing.verify(&reply.payload)?))
             })
             .await?;
         }
@@ -102,12 +108,13 @@ async fn create(context: &Context) -> Result {
 
 async fn publish_all(job: &Job, context: &Context) -> Result {
     let (mut order, mut pending) = (Order::new(job), VecDeque::new());
+    let signing = Signing::new(job);
     for number in 0..job.count {
         order.number = number;
-        let payload = match job.nested {
+        let payload = signing.sign(match job.nested {
             true => serde_json::to_vec(&order)?,
             false => bytes(job, number),
-        };
+        });
         let subject = match job.role.as_str() {
             "set" => format!("$KV.bench.{number}").into(),
             "assign" => QUEUE,
@@ -134,11 +141,13 @@ async fn subscribe(client: &Client, context: &Context) -> Result<Ordered> {
 }
 
 async fn read(job: &Job, mut messages: Ordered) -> Result {
+    let signing = Signing::new(job);
     for number in 0..job.count {
         let message = messages.next().await.ok_or("the consumer has ended")??;
+        let payload = signing.verify(&message.payload)?;
         match job.nested {
-            true => serde_json::from_slice::<Order>(&message.payload)?.check(job, number)?,
-            false => check_bytes(job, number, &message.payload)?,
+            true => serde_json::from_slice::<Order>(payload)?.check(job, number)?,
+            false => check_bytes(job, number, payload)?,
         }
     }
     report("done").await
