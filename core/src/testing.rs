@@ -11,5 +11,7 @@ pub(crate) mod checker;
 pub(crate) mod fakes;
 #[cfg(feature = "__sim")]
 pub(crate) mod hooks;
+#[cfg(all(test, feature = "testbed"))]
+mod long_facts;
 #[cfg(feature = "testbed")]
 pub mod testbed;

@@ -166,6 +166,8 @@ impl KeyId {
 impl PublicationHash {
     /// The hash of a publication's `tbs` as received.
     pub fn of_tbs(tbs: &[u8]) -> Self {
+        #[cfg(test)]
+        super::hashed::add(tbs);
         Self(Sha384::digest(tbs).into())
     }
 }

@@ -192,6 +192,8 @@ impl PublicKey {
 
     /// Whether `signature` signs the object `tbs` under `label` (WIRE.md section 5).
     pub fn verify(&self, label: &str, tbs: &[u8], signature: &[u8; 64]) -> bool {
+        #[cfg(test)]
+        crate::base::hashed::add(tbs);
         self.verify_parts(&[label.as_bytes(), SEPARATOR, &self.hash, tbs], signature)
     }
 
