@@ -147,11 +147,8 @@ pub(super) fn sign_together(
     mut emit: impl FnMut(usize, &[u8]),
 ) {
     let mut sign = |batch: &mut PendingBatch<usize>| {
-        for (index, object) in batch.sign(signer) {
-            if let Some(object) = object {
-                emit(index, &object);
-            }
-        }
+        let signed = (batch.sign(signer)).filter_map(|(index, object)| Some((index, object?)));
+        signed.for_each(|(index, object)| emit(index, &object));
     };
     let mut batch = PendingBatch::default();
     while let Some(realm) = drafts.first().map(|(_, draft)| draft.realm) {

@@ -16,25 +16,13 @@ use crate::client::batch::{SINGLY_FOR, sign_draft, sign_encoded};
 use crate::client::config::ClientConfig;
 use crate::client::types::Signed;
 use crate::collections::btree::BTreeMap;
-use crate::crypto::{Seal, SignError, Signer, Subkey};
+use crate::crypto::{SignError, Signer, Subkey};
 use crate::journal::record;
 use crate::rules::sequences::SequenceNumber;
 use crate::wire::{Body, Draft, Object, Route};
 
 /// The id of a group key and this node's subkey for it.
 pub(super) type SealingKey<'a> = ([u8; 8], &'a Subkey);
-
-impl SendContext<'_> {
-    /// Adds fresh entropy to a key, for one publication.
-    #[inline]
-    pub(super) fn seal<'k>(&mut self, (key_id, subkey): SealingKey<'k>) -> Seal<'k> {
-        Seal {
-            key_id,
-            subkey,
-            entropy: self.entropy.draw_for_nonce(),
-        }
-    }
-}
 
 /// An encoded publication.
 #[derive(Debug)]
