@@ -16,8 +16,8 @@ mod passes;
 use alloc::vec::Vec;
 
 use super::admission::ActiveMembers;
-use super::permissions::{Grantees, Permissions};
-use super::rules::{AccessRules, Admission, Permission};
+use super::permissions::{Admission, Grantees, Permission, Permissions};
+use super::rules::AccessRules;
 use super::table::Table;
 use crate::base::time::{Instant, Now};
 use crate::code::{PublishRefusal, SubscribeRefusal};

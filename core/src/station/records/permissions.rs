@@ -1,14 +1,40 @@
-//! An index of one realm's permissions for publishing or for subscribing.
+//! Whom a rule admits, and an index of one realm's permissions for publishing or for subscribing.
 //!
 //! A fleet can have a rule for each of thousands of devices. A request therefore visits only the
 //! filters that can cover it, and the rules of one filter are merged.
 
 use alloc::string::String;
 
-use super::rules::{Admission, Permission};
 use crate::collections::btree::LargeSet;
 use crate::topic::filter_trie::FilterTrie;
 use crate::{NodeId, RealmId, topic};
+
+/// The nodes that a station admits to a realm, or that a permission is for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Admission {
+    /// Every node.
+    #[default]
+    Open,
+    /// Only these nodes. An empty set closes the realm.
+    Nodes(alloc::collections::BTreeSet<NodeId>),
+    /// Only nodes that the realm key currently endorses.
+    Members,
+    /// Only the current delegates of the organisation with this name.
+    Org(String),
+    /// Only the member whose name stands in the topic where the permission's filter has its first
+    /// `*`. If two members share that name, this allows neither. It never allows a pass.
+    ///
+    /// It is valid only in a permission.
+    Own,
+    /// Only the member with this name. If two members share it, this allows neither.
+    ///
+    /// It is valid only in a permission, and in a rule for presence.
+    Name(String),
+}
+
+/// A filter, and the nodes that may use it.
+pub(super) type Permission = (String, Admission);
 
 /// The union of several [`Admission`]s.
 #[derive(Debug, Default)]

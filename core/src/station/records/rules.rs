@@ -10,35 +10,11 @@ use alloc::{format, vec};
 
 use sha2::{Digest, Sha256};
 
-use super::permissions::Permissions;
+use super::permissions::{Admission, Permission, Permissions};
 use crate::collections::btree::{BTreeMap, BTreeSet};
-use crate::{ConfigError, KeyId, NodeId, RealmId, call, topic};
+use crate::{ConfigError, KeyId, RealmId, call, topic};
 
 const DIGEST_LABEL: &str = "TIDINGS-RULES-V1\0";
-
-/// The nodes that a station admits to a realm, or that a permission is for.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Admission {
-    /// Every node.
-    #[default]
-    Open,
-    /// Only these nodes. An empty set closes the realm.
-    Nodes(alloc::collections::BTreeSet<NodeId>),
-    /// Only nodes that the realm key currently endorses.
-    Members,
-    /// Only the current delegates of the organisation with this name.
-    Org(String),
-    /// Only the member whose name stands in the topic where the permission's filter has its first
-    /// `*`. If two members share that name, this allows neither. It never allows a pass.
-    ///
-    /// It is valid only in a permission.
-    Own,
-    /// Only the member with this name. If two members share it, this allows neither.
-    ///
-    /// It is valid only in a permission, and in a rule for presence.
-    Name(String),
-}
 
 impl Admission {
     fn needs_records(&self) -> bool {
@@ -65,9 +41,6 @@ impl Admission {
         }
     }
 }
-
-/// A filter, and the nodes that may use it.
-pub(super) type Permission = (String, Admission);
 
 /// Who may use a station's realms and topics. The default allows everything, so a station that
 /// [other hosts can reach](crate::StationConfig::listen_on) refuses it.
