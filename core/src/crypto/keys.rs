@@ -10,7 +10,7 @@ use ed25519_dalek::{SigningKey, VerifyingKey};
 use sha2::{Digest, Sha384};
 
 use super::profile::Kind;
-use super::{Profile, SEPARATOR, verify};
+use super::{KeyError, Profile, SEPARATOR, verify};
 use crate::NodeId;
 
 /// A source of signatures, such as an in-memory key, a secure element or a key server.
@@ -105,27 +105,6 @@ impl fmt::Debug for SecretKey {
         f.write_str("SecretKey")
     }
 }
-
-/// The reason a public key is invalid (`bad_key_form`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum KeyError {
-    /// The bytes are not the canonical encoding of a curve point.
-    NotCanonical,
-    /// The point has small order, so one signature would match many messages.
-    SmallOrder,
-}
-
-impl fmt::Display for KeyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::NotCanonical => "not the canonical encoding of a point",
-            Self::SmallOrder => "a point of small order",
-        })
-    }
-}
-
-impl core::error::Error for KeyError {}
 
 /// A validated public key with its curve point, hash and node id precomputed (about 320 bytes).
 #[derive(Clone)]

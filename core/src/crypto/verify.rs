@@ -5,11 +5,11 @@
 //! small-order keys. Verification rejects the eight canonical small-order encodings of R. No
 //! non-canonical R can pass, because ed25519-dalek compares R's bytes with a canonical encoding.
 
+use core::fmt;
+
 use curve25519_dalek::Scalar;
 use ed25519_dalek::ed25519::signature::MultipartVerifier;
 use ed25519_dalek::{Signature, VerifyingKey};
-
-use super::KeyError;
 
 /// The canonical encodings of the points whose order divides 8.
 const SMALL_ORDER: [[u8; 32]; 8] = [
@@ -81,6 +81,27 @@ pub(super) fn verify(key: &VerifyingKey, parts: &[&[u8]], signature: &[u8; 64]) 
     let signature = Signature::from_bytes(signature);
     is_well_formed(&signature) && key.multipart_verify(parts, &signature).is_ok()
 }
+
+/// The reason a public key is invalid (`bad_key_form`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum KeyError {
+    /// The bytes are not the canonical encoding of a curve point.
+    NotCanonical,
+    /// The point has small order, so one signature would match many messages.
+    SmallOrder,
+}
+
+impl fmt::Display for KeyError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NotCanonical => "not the canonical encoding of a point",
+            Self::SmallOrder => "a point of small order",
+        })
+    }
+}
+
+impl core::error::Error for KeyError {}
 
 #[cfg(test)]
 mod tests;
