@@ -1,7 +1,4 @@
 //! The Ed25519 keys with which nodes and stations sign and are identified.
-//!
-//! The [`Signer`] trait lets an application keep its secret key elsewhere, such as in a secure
-//! element.
 
 use core::fmt;
 
@@ -10,55 +7,8 @@ use ed25519_dalek::{SigningKey, VerifyingKey};
 use sha2::{Digest, Sha384};
 
 use super::profile::Kind;
-use super::{KeyError, Profile, SEPARATOR, verify};
+use super::{KeyError, Profile, SEPARATOR, SignError, Signer, verify};
 use crate::NodeId;
-
-/// A source of signatures, such as an in-memory key, a secure element or a key server.
-pub trait Signer: Send {
-    /// Returns the signature profile.
-    fn profile(&self) -> Profile;
-
-    /// Returns the public key in its wire encoding.
-    fn public_key(&self) -> [u8; 32];
-
-    /// Signs the concatenation of `parts`.
-    ///
-    /// # Errors
-    /// The key is currently unavailable.
-    fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError>;
-
-    /// Returns the node id derived from the public key.
-    fn node_id(&self) -> NodeId {
-        NodeId::of_key(self.profile().name(), &self.public_key())
-    }
-}
-
-#[cfg(feature = "alloc")]
-impl Signer for alloc::boxed::Box<dyn Signer> {
-    fn profile(&self) -> Profile {
-        (**self).profile()
-    }
-
-    fn public_key(&self) -> [u8; 32] {
-        (**self).public_key()
-    }
-
-    fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError> {
-        (**self).sign(parts)
-    }
-}
-
-/// Signing failed. Check the device or service that holds the key, then retry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SignError;
-
-impl fmt::Display for SignError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the signer could not sign")
-    }
-}
-
-impl core::error::Error for SignError {}
 
 /// An in-memory Ed25519 secret key. It is wiped on drop and hidden from `Debug` output.
 pub struct SecretKey(SigningKey);
