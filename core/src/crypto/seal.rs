@@ -11,16 +11,13 @@ use sha2::Sha384;
 use zeroize::Zeroize;
 
 use super::cipher;
-use super::{SignError, sha256};
+use super::{SEAL_TAG, SignError, sha256};
 use crate::topic::MAX_TOPIC_BYTES;
 use crate::wire::cbor::{Sink, SliceSink, Writer};
 use crate::{NodeId, RealmId, WallMs};
 
 /// The value of `sealed.scheme` for ChaCha20-Poly1305.
 pub const SEAL_SCHEME: u8 = 2;
-
-/// The length of the authentication tag in bytes.
-pub const SEAL_TAG: usize = 16;
 
 /// The HKDF label for subkeys.
 const KEY_LABEL: &str = "TIDINGS-EVENT-KEY-V1";
