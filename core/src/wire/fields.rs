@@ -1,11 +1,11 @@
 //! Reads the single fields of a frame, and checks their types and ranges. The decoders of all
 //! frames share these functions.
 
+use super::NUMBER_LIMIT;
 use super::batch::is_batch_size;
 use super::cbor::{Entries, Value};
 use super::frames::{History, Pace, Position, ResumeOutcome, Role, Route, Via};
 use super::framing::{MAX_MAX_FRAME, MIN_MAX_FRAME};
-use super::publication::NUMBER_LIMIT;
 use crate::code::{
     CloseReason, HandshakeRefusal, OutcomeCode, PublishRefusal, RecordRefusal, ResumeCode,
     SkipReason, SubscribeRefusal,

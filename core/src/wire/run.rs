@@ -13,11 +13,11 @@ use core::ops::Range;
 
 pub(crate) use self::cuts::Cuts;
 pub(crate) use self::write::RunWriter;
+use super::NUMBER_LIMIT;
 use super::batch::{MAX_BATCH, Node, PartialTree, Proof, is_batch_size};
 use super::cbor::Strict;
 use super::frames::{Event, Frame, Publish, Published, PublishedRun};
 use super::object::{signature_id, write_batch_signature, write_front};
-use super::publication::NUMBER_LIMIT;
 use crate::crypto::hash_all;
 use crate::{LinkError, PublicationHash};
 

@@ -5,6 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::crypto::SecretKey;
+use crate::wire::NUMBER_LIMIT;
 
 const NOW: u64 = 1_790_000_000_000;
 
