@@ -8,9 +8,10 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::{Answers, List};
+use super::List;
 use crate::WallMs;
-use crate::record::{Found, Record, RecordKey};
+use crate::code::RecordRefusal;
+use crate::record::{Found, Record, RecordError, RecordKey};
 
 /// Work that needs the stations, and that ends with a `T` unless it fails.
 ///
@@ -72,5 +73,33 @@ impl<T, L: List> fmt::Debug for Step<'_, T, L> {
             Self::Submit(records, _) => write!(f, "Submit({} records)", records.len()),
             Self::Done(_) => f.write_str("Done"),
         }
+    }
+}
+
+/// The answer of each configured station to one record.
+#[derive(Clone, Debug)]
+pub struct Answers(pub Vec<Result<(), RecordError>>);
+
+impl Answers {
+    /// How many stations have stored the record.
+    pub fn stored(&self) -> usize {
+        self.0.iter().filter(|answer| answer.is_ok()).count()
+    }
+
+    /// Whether the record is in effect at a station.
+    pub fn is_applied(&self) -> bool {
+        self.stored() > 0 || self.has(RecordRefusal::NotStored)
+    }
+
+    /// The index and the answer of each station that has not stored the record. An unreachable
+    /// station does not count if another has stored it.
+    pub fn failures(&self) -> impl Iterator<Item = (usize, RecordError)> {
+        let all = self.0.iter().enumerate();
+        let failed = all.filter_map(|(station, answer)| Some((station, answer.err()?)));
+        failed.filter(|(_, error)| *error != RecordError::NoStation || self.stored() == 0)
+    }
+
+    pub(super) fn has(&self, reason: RecordRefusal) -> bool {
+        self.0.contains(&Err(RecordError::Refused(reason)))
     }
 }

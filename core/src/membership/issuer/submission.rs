@@ -8,38 +8,10 @@
 
 use alloc::vec::Vec;
 
-use super::{Issued, Issuer, Job, List, Step, member};
+use super::{Answers, Issued, Issuer, Job, List, Step, member};
 use crate::WallMs;
 use crate::code::RecordRefusal;
-use crate::record::{Record, RecordError, Subject};
-
-/// The answer of each configured station to one record.
-#[derive(Clone, Debug)]
-pub struct Answers(pub Vec<Result<(), RecordError>>);
-
-impl Answers {
-    /// How many stations have stored the record.
-    pub fn stored(&self) -> usize {
-        self.0.iter().filter(|answer| answer.is_ok()).count()
-    }
-
-    /// Whether the record is in effect at a station.
-    pub fn is_applied(&self) -> bool {
-        self.stored() > 0 || self.has(RecordRefusal::NotStored)
-    }
-
-    /// The index and the answer of each station that has not stored the record. An unreachable
-    /// station does not count if another has stored it.
-    pub fn failures(&self) -> impl Iterator<Item = (usize, RecordError)> {
-        let all = self.0.iter().enumerate();
-        let failed = all.filter_map(|(station, answer)| Some((station, answer.err()?)));
-        failed.filter(|(_, error)| *error != RecordError::NoStation || self.stored() == 0)
-    }
-
-    fn has(&self, reason: RecordRefusal) -> bool {
-        self.0.contains(&Err(RecordError::Refused(reason)))
-    }
-}
+use crate::record::{Record, Subject};
 
 /// What became of a record that was sent to the stations.
 #[derive(Clone, Debug)]
