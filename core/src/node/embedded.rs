@@ -64,7 +64,7 @@ mod refusal;
 mod subscription;
 mod window;
 
-pub use config::{AsSigner, Config, MAX_TOPIC, Sources, Storage};
+pub use config::{AsSigner, Config, Sources, Storage};
 pub use event::{Event, Fact, Notice, SubscriptionId, Ticket};
 pub use node::Node;
 pub use refusal::Refusal;
@@ -72,3 +72,6 @@ pub use refusal::Refusal;
 pub use crate::inbound::continuity::ContinuityEvent;
 pub use crate::inbound::drop_report::Dropped;
 pub use crate::inbound::lane::LaneItem;
+
+/// The longest topic or filter that a [`Node`] handles, in bytes.
+pub const MAX_TOPIC: usize = 128;

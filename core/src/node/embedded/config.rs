@@ -13,9 +13,6 @@ use crate::wire::capability::{BATCH, CREDIT, HISTORY, RECORDS, RULES, WORKERS};
 use crate::wire::{MIN_MAX_FRAME, Role};
 use crate::{Duration, NodeId, WallMs};
 
-/// The longest topic or filter that a [`Node`](super::Node) handles, in bytes.
-pub const MAX_TOPIC: usize = 128;
-
 /// What a link needs for history. A kept log holds batch signatures, and only a paced subscription
 /// can ask for it.
 pub(super) const FOR_HISTORY: u64 = BATCH | CREDIT | HISTORY;
