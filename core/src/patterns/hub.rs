@@ -33,9 +33,9 @@ use core::fmt;
 
 use crate::collections::btree::{BTreeMap, BTreeSet};
 
-pub use backend::{Backend, Capabilities, Entry, IN_MEMORY, Store};
+pub use backend::{Backend, Capabilities, Entry, Store};
 pub use error::{CreateError, CreateErrorKind, Error, RecvError, Refused};
-pub use options::{AckMode, Mode, OnLag, TopicOptions, Tracking};
+pub use options::{AckMode, IN_MEMORY, Mode, OnLag, TopicOptions, Tracking};
 pub use topic::Topic;
 pub use types::{
     DeadLetter, Event, GroupStatus, Message, NackReason, Outcome, PublisherId, SubscriberId,

@@ -5,9 +5,6 @@ use alloc::boxed::Box;
 
 use super::{AckMode, CreateErrorKind, Mode, OnLag, TopicOptions};
 
-/// The name of the built-in backend, which supports every mode and policy.
-pub const IN_MEMORY: &str = "in_memory";
-
 /// Provides storage for queues. The topic keeps ids, cursors and acknowledgements in memory.
 pub trait Backend<T>: Send + Sync {
     /// What the backend supports. The hub checks this when it creates a topic.

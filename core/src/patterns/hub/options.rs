@@ -3,8 +3,11 @@
 
 use alloc::string::String;
 
-use super::{CreateErrorKind, IN_MEMORY};
+use super::CreateErrorKind;
 use crate::Duration;
+
+/// The name of the built-in backend, which supports every mode and policy.
+pub const IN_MEMORY: &str = "in_memory";
 
 /// The kinds of subscriber that a topic accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
