@@ -152,3 +152,20 @@ impl<T, H> fmt::Debug for Hub<T, H> {
             .finish_non_exhaustive()
     }
 }
+
+impl TopicOptions {
+    fn check(&self) -> Result<(), CreateErrorKind> {
+        let zeros = [
+            ("balanced_capacity", self.balanced_capacity == 0),
+            ("broadcast_capacity", self.broadcast_capacity == 0),
+            ("ack_mode", self.ack_mode == AckMode::AtLeast(0)),
+            ("max_attempts", self.max_attempts == 0),
+            ("max_unacked", self.max_unacked == 0),
+            ("dead_letter_capacity", self.dead_letter_capacity == 0),
+        ];
+        match zeros.into_iter().find(|(_, is_zero)| *is_zero) {
+            Some((option, _)) => Err(CreateErrorKind::Zero(option)),
+            None => Ok(()),
+        }
+    }
+}

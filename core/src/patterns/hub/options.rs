@@ -3,7 +3,6 @@
 
 use alloc::string::String;
 
-use super::CreateErrorKind;
 use crate::Duration;
 
 /// The name of the built-in backend, which supports every mode and policy.
@@ -93,21 +92,6 @@ impl TopicOptions {
         self.balanced_capacity = messages;
         self.broadcast_capacity = messages;
         self
-    }
-
-    pub(super) fn check(&self) -> Result<(), CreateErrorKind> {
-        let zeros = [
-            ("balanced_capacity", self.balanced_capacity == 0),
-            ("broadcast_capacity", self.broadcast_capacity == 0),
-            ("ack_mode", self.ack_mode == AckMode::AtLeast(0)),
-            ("max_attempts", self.max_attempts == 0),
-            ("max_unacked", self.max_unacked == 0),
-            ("dead_letter_capacity", self.dead_letter_capacity == 0),
-        ];
-        match zeros.into_iter().find(|(_, is_zero)| *is_zero) {
-            Some((option, _)) => Err(CreateErrorKind::Zero(option)),
-            None => Ok(()),
-        }
     }
 }
 
