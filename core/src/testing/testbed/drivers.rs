@@ -204,6 +204,40 @@ impl Testbed {
 
 /// Judging a driver of your own.
 impl Testbed {
+    /// Takes the journal of a node that you have [taken over](Self::take_over). It has the node's
+    /// requests, results and commits, which [`check`](Self::check) needs.
+    ///
+    /// Call this before each [`wait`](Self::wait) or `is_settled`, and before you drop `endpoint`.
+    ///
+    /// # Panics
+    /// The endpoint's settings did not come from `take_over` for this node.
+    #[track_caller]
+    pub fn take_journal(&mut self, node: Host, endpoint: &mut Endpoint) {
+        let is_taken = self.network.read_handed_journal(node, endpoint);
+        assert!(
+            is_taken,
+            "start the endpoint with the settings from `take_over` for this node"
+        );
+        self.read_driver_log(node, endpoint);
+    }
+
+    /// Reports that the application of a node that you have [taken over](Self::take_over) has got
+    /// an item. Call this for facts and notices, at the place where your application handles them.
+    /// [`check`](Self::check) then also finds what is lost on the way there.
+    ///
+    /// Do not pass an item of [`poll_item`](Endpoint::poll_item). The bed counts that as consumed
+    /// when it is pulled, so it would report a repeat.
+    ///
+    /// # Panics
+    /// The node is stopped.
+    #[track_caller]
+    pub fn consume(&mut self, node: Host, reader: SubscriptionId, item: &Item) {
+        let time = (self.network.time(), self.now(node));
+        let is_running = self.network.watch.consume(node, time, reader, item);
+        assert!(is_running, "this node is stopped; take it over again first");
+        self.observe_consumed(node, reader, item);
+    }
+
     /// Makes [`check`](Self::check) judge this node's driver too. Call it once, before
     /// [`take_over`](Self::take_over). The [module](super) opens with an example.
     ///
