@@ -16,8 +16,7 @@
 //! While the store cannot take a hole, readers get it from memory.
 //!
 //! `log` is where publications and cursors enter, `commit` stores, `readers` reads, and `sources`
-//! copies from other stations. `timeline` explains all of the log's dates: stored times, folds,
-//! setbacks, horizons and floors.
+//! copies from other stations. `timeline` dates the entries.
 
 mod appends;
 mod commit;

@@ -8,7 +8,7 @@
 //!
 //! If a commit fails, `abandon` returns its entries and all later ones, and the numbering continues
 //! from the store's last entry. There is no limit here: `KeptLog` makes publishers wait when
-//! `open_bytes` is too high. `timeline.rs` explains *holes*, which mark possible losses, and
+//! `open_bytes` is too high. `sources.rs` explains *holes*, which mark possible losses, and
 //! *horizons*, the times up to which the log is complete.
 
 use alloc::sync::Arc;

@@ -1,8 +1,8 @@
 //! The byte layout of what a station stores in a kept (persistent) log: its entries and its state.
 //!
 //! The store treats both as opaque bytes. An entry is either a publication or a *hole*, which
-//! records that publications may be missing. `timeline.rs` explains the dates: horizons, floors,
-//! setbacks and folds.
+//! records that publications may be missing. `sources.rs` explains horizons, `reader.rs` explains
+//! floors, and `timeline.rs` explains setbacks and folds.
 //!
 //! The state is what the station must remember across restarts. It lists the run id of each start
 //! (`run_ids.rs`), a *source* for each peer, which says how far that peer has been copied

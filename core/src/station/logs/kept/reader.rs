@@ -13,8 +13,12 @@
 //! `progress`, and continues. It does the same for a *hole*, an entry which records that
 //! publications may be missing, and before a last value that is older than a hole (`doubt.rs`). The
 //! holes that the store has failed to take follow the last entry. A request for history is not owed
-//! what had expired at its *floor* (see `timeline.rs`). Where the entries of another start of the
-//! station begin, a `checkpoint` gives the subscriber their *run id*, which identifies that start.
+//! what had expired at the requested time. Where the entries of another start of the station begin,
+//! a `checkpoint` gives the subscriber their *run id*, which identifies that start.
+//!
+//! A replay contains publications that have expired since. A subscriber of history therefore judges
+//! expiry not by the present time, but by its *floor*. The floor starts at the time that the
+//! subscriber has asked for, and rises as the station reports its progress (WIRE.md section 9.11).
 
 use alloc::vec::Vec;
 

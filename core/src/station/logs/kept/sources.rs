@@ -7,15 +7,33 @@
 //! commit. For any other peer, the station falls back to the *feed*, the live stream that peers
 //! forward from memory.
 //!
-//! `Sources` also holds each peer's *horizon*, the time up to which its publications are stored or
-//! reported missing (see `timeline.rs`). The station adds a *hole*, an entry that readers receive
-//! as a gap, if the peer cannot supply something, is absent for longer than both the retention and
-//! `MIN_OUTAGE`, is removed before its log was read to the end, or switches between log and feed.
+//! The station adds a *hole*, an entry that readers receive as a gap, if the peer cannot supply
+//! something, is absent for longer than both the retention and `MIN_OUTAGE`, is removed before its
+//! log was read to the end, or switches between log and feed.
 //!
 //! A peer is *listed* while it belongs to the mesh (cluster), and *former* afterwards. A *round* is
 //! a request that the peers confirm once they have sent everything that they had stored by then.
 //! `listing` adds and removes peers, `frames` handles what they send, `rounds` tracks their
 //! answers, and `holes` holds the holes until they are stored.
+//!
+//! # How far a log is complete: horizons
+//!
+//! A peer's publications arrive with a delay. The *horizon of a peer*, which `Sources` holds, is
+//! the time before which everything that the peer has accepted is in this log, or is covered by a
+//! hole. The *horizon of an entry* is the earliest of the peers' horizons, the holes that are not
+//! stored yet, and the wall clock, at the moment when the entry is appended. A subscriber that has
+//! read up to an entry therefore lacks nothing from before its horizon.
+//!
+//! A station copies a peer's log as a subscriber, so it has a *floor* (`reader.rs`) at each peer.
+//! When that floor passes the peer's horizon, it raises the horizon. The floor follows the wall
+//! clock, so the station allows for a jump that it does not trust yet when it judges a copy.
+//!
+//! ```text
+//!  requested time          floor               horizon                 now
+//! -------|-------------------|--------------------|---------------------|-->
+//!          sent to the          in the log, and      a peer may still
+//!          subscriber           not yet sent         have more
+//! ```
 
 mod frames;
 mod holes;

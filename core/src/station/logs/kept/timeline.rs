@@ -1,5 +1,5 @@
 //! Dates the entries of a kept (persistent) log, so that retention and replays by time still work
-//! when the wall clock jumps. This header also defines the times that say how complete a log is.
+//! when the wall clock jumps.
 //!
 //! The store finds and removes entries by their *stored times*, so those must never fall, although
 //! the wall clock can jump. `Timeline` supplies the stored time of each new entry. `Times` is saved
@@ -38,33 +38,6 @@
 //! wall clock    12:00    09:10    12:20
 //! stored time   12:00    12:10    12:20
 //! readers claim 09:10    09:10    12:20    the setback is (entry 2, 09:10)
-//! ```
-//!
-//! # How far a log is complete: horizons
-//!
-//! In a mesh, the publications of another station, a *peer*, arrive with a delay. The *horizon of a
-//! peer* is the time before which everything that it has accepted is in this log, or is covered by
-//! a *hole*, an entry that gives its readers a gap. The *horizon of an entry* is the earliest of
-//! the peers' horizons, the holes that are not stored yet, and the wall clock, at the moment when
-//! the entry is appended. A subscriber that has read up to an entry therefore lacks nothing from
-//! before its horizon.
-//!
-//! # How far a subscriber has come: floors
-//!
-//! A replay contains publications that have expired since. A subscriber of history therefore judges
-//! expiry not by the present time, but by its *floor*. The floor starts at the time that the
-//! subscriber has asked for, and rises as the station reports its progress (WIRE.md section 9.11).
-//! The station leaves out what had already expired at the requested time.
-//!
-//! A station copies a peer's log as such a subscriber, so it has a floor at each peer. When that
-//! floor passes the peer's horizon, it raises the horizon. The floor follows the wall clock, so the
-//! station allows for a jump that it does not trust yet when it judges a copy.
-//!
-//! ```text
-//!  requested time          floor               horizon                 now
-//! -------|-------------------|--------------------|---------------------|-->
-//!          sent to the          in the log, and      a peer may still
-//!          subscriber           not yet sent         have more
 //! ```
 
 use alloc::vec::Vec;

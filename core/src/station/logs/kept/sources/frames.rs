@@ -3,7 +3,7 @@
 //!
 //! A station copies a kept (persistent) realm by subscribing to it at a peer, and the coordinator
 //! passes the frames of that subscription here. The station remembers a position and a *floor*, the
-//! time by which it judges whether a copied publication has expired (see `timeline.rs`). An event
+//! time by which it judges whether a copied publication has expired (see `reader.rs`). An event
 //! moves the position only in `finish_event`, after the coordinator has tried to admit its
 //! publication.
 //!
