@@ -298,9 +298,10 @@ pub(crate) fn target(name: &str) -> Option<NodeId> {
     (request_topic(node) == name).then_some(node)
 }
 
-/// Whether a filter is a topic on which this node receives answers.
-pub(crate) fn is_inbox(node: NodeId, filter: &str) -> bool {
-    is_call_topic(filter) && may_subscribe(node, filter) && target(filter).is_none()
+/// Whether a filter is a topic on which a caller gets replies. A service's has one segment less.
+#[doc(hidden)]
+pub fn is_inbox(filter: &str) -> bool {
+    is_call_topic(filter) && filter.split('/').nth(2).is_some()
 }
 
 pub(crate) fn is_call_topic(name: &str) -> bool {

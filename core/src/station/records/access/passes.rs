@@ -66,7 +66,7 @@ impl Access {
         let found = self.pass_for(evidence, holder, realm);
         let (pass, inviter) = found.ok_or(SubscribeRefusal::NotAllowed)?;
         let is_read = |own: &String| topic::covers(own, filter);
-        let is_within = call::is_inbox(pass.contents().node, filter)
+        let is_within = call::is_inbox(filter) && call::may_subscribe(pass.contents().node, filter)
             || pass.contents().read.iter().any(is_read) && inviter.covers(filter);
         match is_within && !wanted.has_tallies {
             true => self.check_reader(evidence, pass.inviter(), wanted, Own::Nobody),
