@@ -99,7 +99,7 @@ use tidings::backbone::Entry;
 use tidings::{RealmId, WallMs, topic};
 
 use crate::default_size::SharedRoom;
-use crate::{policy, size};
+use crate::size;
 
 /// The start of a new stream's description. Any change to the stored data needs a new number.
 const VERSION: &str = "tidings layout 1";
@@ -112,6 +112,8 @@ pub(crate) const BATCH_SUFFIX: &str = ", batch signatures";
 const LOG_AGE: Duration = Duration::from_mins(65);
 /// A longer age counts as this one, because JetStream has 63 bits for its nanoseconds.
 pub(crate) const MAX_AGE: Duration = Duration::from_hours(100 * 365 * 24);
+/// The `max_msgs` of a stream that states its policy, but records nothing, as up to release 0.2.0.
+pub(crate) const STATED: i64 = 1_000_000_000_000;
 /// Records that are renewed often have their own stream, so that their old versions expire soon.
 pub(crate) const SHORT_RECORD_AGE: Duration = Duration::from_hours(7);
 const LONG_RECORD_AGE: Duration = Duration::from_hours(32 * 24);
@@ -267,7 +269,7 @@ impl Layout {
         log.holds_records = false;
         let default = age.map(|_| !self.evicts_by_default);
         if let Some(refuses) = self.refuses_when_full.or(default) {
-            (log.config.discard, log.config.max_messages) = (discard(refuses), policy::STATED);
+            (log.config.discard, log.config.max_messages) = (discard(refuses), STATED);
         }
         log
     }

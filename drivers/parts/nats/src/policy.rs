@@ -18,11 +18,9 @@ use std::time::Duration;
 use async_nats::jetstream::stream::{Config, DiscardPolicy, Info};
 use serde_json::{Value, json};
 
-use crate::layout::{self, MAX_AGE, Wanted};
+use crate::layout::{self, MAX_AGE, STATED, Wanted};
 use crate::state;
 
-/// The `max_msgs` of a stream that states its policy, but records nothing, as up to release 0.2.0.
-pub(crate) const STATED: i64 = 1_000_000_000_000;
 /// A higher `max_msgs` is an operator's own.
 const MAX_RECORD: i64 = STATED + 2 * MAX_AGE.as_secs().cast_signed() + 1;
 
