@@ -23,7 +23,7 @@ use tokio::time::sleep;
 
 use crate::api::Api;
 use crate::fault::{Attempt, Fault};
-use crate::layout::Wanted;
+use crate::layout::{SharedRoom, Wanted};
 use crate::setup;
 
 const MIB: i64 = 1 << 20;
@@ -31,14 +31,6 @@ const MIB: i64 = 1 << 20;
 const SETTLE: Duration = Duration::from_millis(1500);
 /// The probes of other stations can make an attempt fail.
 const ATTEMPTS: usize = 4;
-
-/// The room that the kept realms of one station share.
-#[derive(Debug)]
-pub(crate) struct SharedRoom {
-    realms: Vec<RealmId>,
-    /// The size of each new stream, once it is measured. The lock allows one probe at a time.
-    share: Mutex<Option<i64>>,
-}
 
 impl SharedRoom {
     pub(crate) fn new(realms: impl Iterator<Item = RealmId>) -> Self {

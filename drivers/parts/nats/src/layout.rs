@@ -97,8 +97,8 @@ use async_nats::jetstream::stream::{
 use bytes::Bytes;
 use tidings::backbone::Entry;
 use tidings::{RealmId, WallMs, topic};
+use tokio::sync::Mutex;
 
-use crate::default_size::SharedRoom;
 use crate::size;
 
 /// The start of a new stream's description. Any change to the stored data needs a new number.
@@ -131,6 +131,14 @@ pub(crate) struct Layout {
     /// Whether a kept log evicts if neither `refuses_when_full` nor its stream says otherwise.
     pub(crate) evicts_by_default: bool,
     pub(crate) room: Arc<SharedRoom>,
+}
+
+/// The room that the kept realms of one station share.
+#[derive(Debug)]
+pub(crate) struct SharedRoom {
+    pub(crate) realms: Vec<RealmId>,
+    /// The size of each new stream, once it is measured. The lock allows one probe at a time.
+    pub(crate) share: Mutex<Option<i64>>,
 }
 
 /// Whether a station allows batch signatures. Clones share the answer.
