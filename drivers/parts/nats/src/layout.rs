@@ -22,7 +22,7 @@
 //! a little over 10^12 (see `policy.rs`).
 //!
 //! A kept realm's new stream has a `max_bytes`. To choose it, a station briefly creates an empty
-//! stream on `tidings.NAME.probe` (see `default_size.rs`).
+//! stream on `tidings.NAME.probe` (see `setup/default_size.rs`).
 //!
 //! Stations keep an operator's changes to a log's limits, unless `keep`, `keep_bytes` or
 //! `keep_full` replace them. They refuse a record stream that could discard a revocation: one in

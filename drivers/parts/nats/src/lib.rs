@@ -29,7 +29,6 @@ mod bookmark;
 mod claim;
 mod connection;
 mod consumer;
-mod default_size;
 mod demand;
 mod download;
 mod error;

@@ -1,14 +1,16 @@
 //! Finds or creates a JetStream stream when a station needs it, and applies the configured limits
 //! to one that exists.
 
+mod default_size;
+
 use std::time::Duration;
 
 use async_nats::jetstream::ErrorCode;
 use async_nats::jetstream::stream::{Config, Info};
 use serde_json::{Value, json};
 
+use self::default_size::create_despite_probes;
 use crate::api::{Api, insist};
-use crate::default_size::create_despite_probes;
 use crate::fault::{Attempt, Fault};
 use crate::layout::Wanted;
 use crate::policy;
