@@ -10,7 +10,10 @@ use std::env;
 use std::hint::black_box;
 use std::process::{Command, ExitCode};
 
-use workloads::{WORKLOADS, Work, Workload};
+use workloads::{WORKLOADS, Workload};
+
+/// The closure to count.
+type Work = Box<dyn FnOnce()>;
 
 /// How far a count may exceed its recorded value.
 const MAX_GROWTH: f64 = 1.25;

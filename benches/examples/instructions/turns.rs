@@ -14,7 +14,7 @@ use tidings::{
 };
 use tidings_benches::fixtures::{after, after_millis, realm};
 
-use crate::workloads::Work;
+use crate::Work;
 
 /// Each turn reads a ping, writes its answer and ends in a wait.
 pub(crate) fn turns<S>(count: usize, idle_links: u64, key: fn(u64) -> S) -> Work

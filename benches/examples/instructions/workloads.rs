@@ -19,6 +19,7 @@ use tidings_benches::fixtures::{
 use tidings_benches::reader::{PER_READ, Reader, Setup};
 use tidings_sim::fake_signer;
 
+use crate::Work;
 use crate::turns::turns;
 
 /// Events per workload, with and without Ed25519.
@@ -26,9 +27,6 @@ const FEW: usize = 32;
 const MANY: usize = 256;
 /// Seconds between reads. A longer interval reaches the steady state in fewer reads.
 const PACE: u64 = 4;
-
-/// The closure to count.
-pub(crate) type Work = Box<dyn FnOnce()>;
 
 /// A name, the number of events, and the set-up.
 pub(crate) type Workload = (&'static str, usize, fn() -> Work);
