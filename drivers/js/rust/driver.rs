@@ -10,6 +10,8 @@
 //! `line.rs` has the calls that publish. If the node renews its invitations, a turn also tells the
 //! schedule of each refusal that a new one could end.
 
+mod line;
+
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -25,8 +27,8 @@ use tidings_common::{
     ClientRef, Clock, EpochFile, NodeError, NodeSettings, generate_seeds, timeouts,
 };
 
+use self::line::Calls;
 use crate::bridge::Sockets;
-use crate::line::Calls;
 use crate::memory;
 use crate::open_view::OpenView;
 use crate::renewal::Renewal;

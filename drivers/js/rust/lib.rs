@@ -21,7 +21,6 @@ mod facts;
 mod invite;
 mod key;
 mod latest;
-mod line;
 mod memory;
 mod node;
 mod open_view;

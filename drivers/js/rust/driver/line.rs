@@ -14,7 +14,7 @@ use tidings_common::node::line::Warning;
 use tidings_common::node::{self as steps, Driver as _};
 use wasm_bindgen::prelude::*;
 
-use crate::driver::Driver;
+use super::Driver;
 use crate::errors::Failure;
 
 #[derive(Default)]
