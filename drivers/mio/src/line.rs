@@ -1,38 +1,17 @@
 //! Connects a mio node to the client's line and to its `finish`, which have every rule of waiting.
-//! This file only supplies the lock, the table of outcomes and a thread for the epoch file.
+//! This file only supplies the table of outcomes and a thread for the epoch file.
 
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use tidings::{Client, Now, Ticket};
+use tidings::{Client, Ticket};
 use tidings_common::internal::with_current_subscriber;
-use tidings_common::node::line::{self, Callers, Chore, LineHost, LineState, Warning};
+use tidings_common::node::line::{self, Callers, Chore, LineState, Warning};
 use tidings_common::{ClientRef, EpochFile};
 
-use crate::node::THREAD;
-use crate::thread::{Shared, State};
-use crate::{Node, Pending, PollDriver};
-
-#[doc(hidden)]
-impl LineHost for Node {
-    type State = State<Client>;
-    type Pending = Pending;
-
-    #[inline]
-    fn with_line<R>(&self, call: impl FnOnce(&mut State<Client>, Now) -> R) -> R {
-        self.shared().poll(call)
-    }
-
-    fn pending(&self, ticket: Ticket, (): ()) -> Pending {
-        Pending::new(self.clone(), ticket)
-    }
-
-    fn handle_late_cancellation(&self) {
-        #[cfg(feature = "files")]
-        self.0.context.warn_of_late_cancellation();
-    }
-}
+use crate::PollDriver;
+use crate::thread::{Shared, State, THREAD};
 
 impl LineState for State<Client> {
     type Receipt = ();
