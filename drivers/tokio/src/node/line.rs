@@ -11,8 +11,8 @@ use tidings_common::node::line::{self, Callers, Chore, LineState, Warning};
 use tokio::runtime::RuntimeFlavor;
 use tokio::sync::oneshot;
 
+use super::NodeHost;
 use crate::engine::{AfterUnlock, Engine, Lifecycle, State};
-use crate::node::NodeHost;
 
 impl LineState for NodeHost {
     type Receipt = oneshot::Receiver<Outcome>;
