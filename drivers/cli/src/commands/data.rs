@@ -6,8 +6,6 @@
 mod download;
 mod keys;
 pub(crate) mod lacks;
-#[cfg(feature = "backbone")]
-mod later;
 #[cfg(not(feature = "backbone"))]
 mod no_backbone;
 mod progress;

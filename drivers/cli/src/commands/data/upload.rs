@@ -10,6 +10,8 @@
 //! ends with one, because the lost stream may have had later publications. If the stations have
 //! begun another stream since, its publications are saved first, and follow that gap.
 
+mod later;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -28,7 +30,7 @@ use tidings_store::internal::{INCOMPLETE_BACKUP_FILE, RECORDS_FILE};
 use tidings_store::{LogStore, RecordStore, StateFile, StateFileError, StateFileLock};
 use tokio::time::sleep;
 
-use super::later::Later;
+use self::later::Later;
 use super::progress::show_progress;
 use super::replacement::{Replacement, Requested};
 use super::saves::{self, Saves};
@@ -292,7 +294,7 @@ fn lock(folder: &Folder) -> Fallible<Option<StateFileLock>> {
     }
 }
 
-pub(super) fn check_complete(dir: &Path, may_lack: bool) -> Fallible<()> {
+fn check_complete(dir: &Path, may_lack: bool) -> Fallible<()> {
     if dir.join(INCOMPLETE_BACKUP_FILE).exists() {
         return Err("it is a backup that did not finish. name another".into());
     }
@@ -305,7 +307,7 @@ pub(super) fn check_complete(dir: &Path, may_lack: bool) -> Fallible<()> {
     }
 }
 
-pub(super) fn find_data(dir: &Path, settings: &StationPart) -> Fallible<PathBuf> {
+fn find_data(dir: &Path, settings: &StationPart) -> Fallible<PathBuf> {
     let named = settings
         .admission
         .data
@@ -320,10 +322,7 @@ pub(super) fn find_data(dir: &Path, settings: &StationPart) -> Fallible<PathBuf>
 
 /// Returns a data folder whose stores can be opened, which needs write access. That is a temporary
 /// copy, unless `data` is writable.
-pub(super) fn copy_unless(
-    is_writable: bool,
-    data: PathBuf,
-) -> Fallible<(PathBuf, Option<TempDir>)> {
+fn copy_unless(is_writable: bool, data: PathBuf) -> Fallible<(PathBuf, Option<TempDir>)> {
     if is_writable {
         return Ok((data, None));
     }
@@ -406,7 +405,7 @@ fn kept_name(realm: RealmId, settings: &StationPart) -> Option<&str> {
     names.find(|name| RealmId::of_name(name) == realm)
 }
 
-pub(super) fn label(realm: RealmId, settings: &StationPart) -> String {
+fn label(realm: RealmId, settings: &StationPart) -> String {
     match kept_name(realm, settings) {
         Some(name) => format!("{name:?}"),
         None => format!("{:.16}", realm.to_string()),

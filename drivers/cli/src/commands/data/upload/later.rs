@@ -13,9 +13,9 @@ use tidings_store::internal::RECORDS_FILE;
 use tidings_store::internal::logs::{log_file, realms_in};
 use tidings_store::{LogStore, RecordStore};
 
-use super::replacement::end_of;
-use super::sending::Fallible;
-use super::upload::{check_complete, copy_unless, find_data, label};
+use super::{check_complete, copy_unless, find_data, label};
+use crate::commands::data::replacement::end_of;
+use crate::commands::data::sending::Fallible;
 use crate::commands::up::folder::Folder;
 use crate::settings::config::Config;
 use crate::settings::station::StationPart;
