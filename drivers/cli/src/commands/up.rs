@@ -12,6 +12,7 @@
 mod ages;
 mod backbone;
 pub(super) mod folder;
+pub(super) mod issuers;
 pub(super) mod last_start;
 mod listing;
 mod lost_data;
@@ -38,7 +39,8 @@ use tidings_common::files::KeyStore;
 use tidings_store::{RecordStore, StateFile};
 use tidings_tokio::StationServer;
 
-use self::folder::{Folder, Realm};
+use self::folder::Folder;
+use self::issuers::Realm;
 use self::member_log::MemberLog;
 use self::own_station::OwnStation;
 use self::services::{FactAges, Services};

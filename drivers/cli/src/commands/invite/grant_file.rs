@@ -14,7 +14,7 @@ use tidings::crypto::Profile;
 use tidings::grant::{Capability, Grant, MAX_LIFE_MS};
 
 use crate::commands::membership;
-use crate::commands::up::folder::Realm;
+use crate::commands::up::issuers::Realm;
 use crate::files::signedfile;
 use crate::terminal::exit::Failure;
 

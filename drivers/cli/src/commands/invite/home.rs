@@ -16,7 +16,8 @@ use tidings::NodeId;
 use tidings_common::internal::check_tally;
 use unicode_normalization::UnicodeNormalization;
 
-use crate::commands::up::folder::{Folder, Realm, unwritable, write};
+use crate::commands::up::folder::{Folder, unwritable, write};
+use crate::commands::up::issuers::Realm;
 use crate::commands::up::station_file;
 use crate::files::keyfile;
 use crate::files::tomlfile::quoted;

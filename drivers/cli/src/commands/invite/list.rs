@@ -15,7 +15,8 @@ use tidings::record::Inviter;
 use tidings::{NodeId, WallMs};
 
 use crate::commands::membership::{Terms, member, now};
-use crate::commands::up::folder::{Folder, Realm};
+use crate::commands::up::folder::Folder;
+use crate::commands::up::issuers::Realm;
 use crate::files::keyfile;
 use crate::settings::config::Config;
 use crate::terminal::exit::{Exit, Failure, print};

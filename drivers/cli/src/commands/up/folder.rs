@@ -3,8 +3,7 @@
 //!
 //! `up`, `invite` and `data` find a realm's keys, settings and members through `Folder`. The
 //! *operator's file* is the node configuration with which the operator's commands reach the
-//! station. An `Issuer` is a key that signs membership records. Among those are the *terms*, which
-//! say when a node was a member, and under which name.
+//! station.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,27 +13,13 @@ use tidings::NodeId;
 use tidings_common::files::NodeConfig;
 use tidings_store::{StateFile, StateFileError};
 
-use crate::commands::membership::{Issuer, Terms};
 use crate::files::textfile;
 use crate::files::tomlfile::{quoted, read_text};
 use crate::terminal::exit::Failure;
 use crate::values::parse;
 
-const OPERATOR_HEAD: &str = "\
-# For the --config of tidings realm, org, record and distributor. Invitations copy its keys.
-# tidings up rewrites this file when the station's address changes.
-";
-
 #[derive(Clone, Debug)]
 pub(crate) struct Folder(PathBuf);
-
-/// The keys of a folder, and the group that they serve.
-#[derive(Debug)]
-pub(crate) struct Realm {
-    pub(crate) group: String,
-    pub(crate) issuer: Issuer,
-    pub(crate) org_issuer: Issuer,
-}
 
 impl Folder {
     pub(crate) fn new(path: PathBuf) -> Self {
@@ -93,11 +78,6 @@ impl Folder {
         self.0.join("last-start.toml")
     }
 
-    /// The name of each invited node.
-    pub(crate) fn names(&self, issuer: &Issuer) -> BTreeMap<NodeId, String> {
-        with_terms(self.filed_names(), issuer)
-    }
-
     /// The names in [`members`](Self::members). Of several names for one node, the newest counts.
     pub(crate) fn filed_names(&self) -> BTreeMap<NodeId, String> {
         let files = fs::read_dir(self.members()).into_iter().flatten().flatten();
@@ -124,34 +104,10 @@ impl Folder {
         Ok(file.map(load).transpose()?)
     }
 
-    /// Replaces the operator's file. This host's station comes first.
-    pub(crate) fn write_operator(&self, realm: &Realm, stations: &[String]) -> Result<(), Failure> {
-        let table = realm.node_table(stations);
-        write(&self.operator_file(), &format!("{OPERATOR_HEAD}{table}"))
-    }
-
     /// Gives a new file or folder to the owner of this folder, as when root has created it.
     pub(crate) fn hand_over(&self, path: &Path) {
         // Only root may give a file away, and any other user has created it as its owner.
         StateFile::copy_owner(&self.0, path).ok();
-    }
-
-    /// Opens the keys, and checks that they are the ones which the members trust.
-    pub(crate) fn realm(&self, operator: &NodeConfig) -> Result<Realm, Failure> {
-        self.require(&[self.realm_key(), self.org_key()])?;
-        let issuer = Issuer::open_realm(&self.realm_key())?;
-        let (org_issuer, org) = Issuer::open_org(&self.org_key())?;
-        let realm = Realm {
-            group: operator.group.clone().unwrap_or_default(),
-            issuer,
-            org_issuer,
-        };
-        if !operator.trust.contains(&realm.issuer.trust()) || realm.org() != org {
-            return Err(Failure::usage(format!(
-                "cannot use {self}: its keys do not match the trust and the group in operator.toml. restore the folder"
-            )));
-        }
-        Ok(realm)
     }
 
     /// Fails if a key is missing. A new one would lock all members out.
@@ -170,30 +126,6 @@ impl fmt::Display for Folder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.display().fmt(f)
     }
-}
-
-impl Realm {
-    pub(crate) fn org(&self) -> &str {
-        self.group.split('/').nth(1).unwrap_or_default()
-    }
-
-    /// The start of a configuration file for a node of this realm.
-    pub(crate) fn node_table(&self, stations: &[String]) -> String {
-        let stations = stations_line(stations);
-        let (trust, group) = (quoted(&self.issuer.public_name()), quoted(&self.group));
-        format!("[node]\n{stations}trust = [{trust}]\ngroup = {group}\n")
-    }
-}
-
-/// Adds the names in the issuer's terms, which take precedence. They include those that other hosts
-/// gave, and those that have passed to another node.
-pub(super) fn with_terms(
-    mut names: BTreeMap<NodeId, String>,
-    issuer: &Issuer,
-) -> BTreeMap<NodeId, String> {
-    let of_terms = Terms::new(issuer).names();
-    names.extend(of_terms.into_iter().flatten());
-    names
 }
 
 /// The line of a `[node]` table that lists these stations.

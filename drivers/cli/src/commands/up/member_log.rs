@@ -14,7 +14,8 @@ use tidings::record::Record;
 use tidings::{NodeId, WallMs};
 use tracing::Level;
 
-use super::folder::{Folder, with_terms};
+use super::folder::Folder;
+use super::issuers::with_terms;
 use crate::commands::membership::{Issuer, member};
 use crate::files::keyfile;
 use crate::terminal::format;

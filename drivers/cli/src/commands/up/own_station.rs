@@ -18,7 +18,7 @@ use tidings::record::Record;
 use tidings::{NodeId, Station};
 use tidings_tokio::StationHandle;
 
-use super::folder::Realm;
+use super::issuers::Realm;
 use crate::commands::membership::{Surroundings, now};
 use crate::terminal::exit::Failure;
 

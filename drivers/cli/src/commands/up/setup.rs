@@ -16,7 +16,8 @@ use tidings_common::secrets;
 use tidings_store::{StateFile, StateFileError, StateFileLock};
 use tidings_tokio::RemovedFile;
 
-use super::folder::{Folder, Realm, unwritable, write};
+use super::folder::{Folder, unwritable, write};
+use super::issuers::Realm;
 use super::{UpArgs, ages, station_file};
 use crate::commands::distributor::derive_keys;
 use crate::commands::membership::{self, Issuer};

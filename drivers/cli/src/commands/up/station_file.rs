@@ -10,7 +10,8 @@ use std::path::Path;
 use toml_edit::{Array, DocumentMut, Item, value};
 
 use super::UpArgs;
-use super::folder::{Folder, Realm, write};
+use super::folder::{Folder, write};
+use super::issuers::Realm;
 use crate::commands::station::StationArgs;
 use crate::files::tomlfile::{self, quoted};
 use crate::settings::backbone::BackboneSettings;

@@ -9,7 +9,8 @@ use tidings_common::station::startup::RELAY_HEAD;
 use toml_edit::{Array, DocumentMut, Item, Table, Value, value};
 
 use super::Untrusted;
-use crate::commands::up::folder::{Folder, Realm};
+use crate::commands::up::folder::Folder;
+use crate::commands::up::issuers::Realm;
 use crate::commands::up::last_start;
 use crate::files::tomlfile;
 use crate::terminal::exit::Failure;
