@@ -43,8 +43,9 @@ pub(crate) async fn run(job: &Job) -> Result {
         for _ in 0..job.count {
             let request = requests.next().await.ok_or("the subscription has ended")?;
             let inbox = request.reply.ok_or("a request has no inbox")?;
+            let body = signing.verify(&request.payload)?;
             let reply = match signing.is_on() {
-                true => signing.sign(signing.verify(&request.payload)?.to_vec()).into(),
+                true => signing.sign(body.to_vec()).into(),
                 false => request.payload,
             };
             client.publish(inbox, reply).await?;
