@@ -123,6 +123,10 @@ impl KeptLog {
         effects.extend(self.report_room());
         if result.is_stored {
             self.values.finish(extent.last, result.late);
+            // A replay that has not passed a hole in memory must now pass its entry.
+            if self.sources.holes.stalled().next().is_some() {
+                self.readers.extend_replays(extent.last);
+            }
             let staged = self.finish_commit(now.mono, commit, effects);
             self.announce(staged, subscribers, effects);
             let snapshots = self.snapshots.as_ref();

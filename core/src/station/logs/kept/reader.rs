@@ -158,10 +158,17 @@ impl Reader {
     pub(super) fn watch_peers(&mut self, log: View<'_>) -> bool {
         let (last, watch) = (log.extent.last, self.watch.as_mut());
         let has_changed = watch.is_some_and(|watch| watch.update(log.sources, last));
-        if has_changed && self.milestones.replay_end.is_some() {
-            self.mark_replayed(last);
+        if has_changed {
+            self.extend_replay(last);
         }
         has_changed
+    }
+
+    /// Lets a replay that has not ended include the entries up to `last`.
+    pub(super) fn extend_replay(&mut self, last: u64) {
+        if self.milestones.replay_end.is_some() {
+            self.mark_replayed(last);
+        }
     }
 
     /// Lets `replayed` follow the entry with this number.

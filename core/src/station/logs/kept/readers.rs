@@ -110,6 +110,11 @@ impl Readers {
         }
     }
 
+    /// Lets each replay that has not ended include the entries up to `last`.
+    pub(super) fn extend_replays(&mut self, last: u64) {
+        (self.reading.values_mut()).for_each(|reader| reader.extend_replay(last));
+    }
+
     fn accept(
         &mut self,
         now: WallMs,

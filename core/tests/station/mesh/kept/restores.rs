@@ -87,6 +87,21 @@ fn a_full_disk_neither_hides_nor_repeats_the_gap_of_a_restore() {
 }
 
 #[test]
+fn a_replay_that_outlasts_a_full_disk_has_the_gap_of_a_restore_before_its_end() {
+    let mesh = &mut kept();
+    let publisher = mesh.node(&[0]);
+    mesh.publish(publisher, 30);
+    let mut backup = back_up(mesh, 0);
+    backup.log.is_full = true;
+    restore(mesh, backup);
+    let slow = reader(mesh, &[0], open().history(Start::Oldest).queue_capacity(8));
+    store(mesh, 0).log.is_full = false;
+    mesh.run(5000);
+    let expected = with(&[], 1..=30, &["gap", "caught_up"]);
+    assert_eq!(read_all(mesh, slow), expected);
+}
+
+#[test]
 fn a_peer_learns_of_a_restore_onto_a_full_disk() {
     let mesh = &mut keeping(2, &Store::default());
     write(mesh, 0, "open");
