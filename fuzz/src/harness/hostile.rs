@@ -667,11 +667,14 @@ impl<'a> Harness<'a> {
             for at in 0..LINKS {
                 moved |= self.read_on(at);
             }
-            // A read that takes nothing can still admit parked publications or update a view, and
-            // so cause output.
-            let was_read =
-                |wire: &mut PeerLink| wire.intake != Intake::Open || !wire.io.input().is_empty();
-            if !moved && (was_quiet || !self.links.iter_mut().flatten().any(was_read)) {
+            // A read of half a frame can update a view, which then announces its changes.
+            if !moved && let Some(action) = self.under.machine().poll_action() {
+                moved = true;
+                self.act(action);
+            }
+            // A read that takes nothing can still admit parked publications, and so cause output.
+            let is_paused = |wire: &PeerLink| wire.intake != Intake::Open;
+            if !moved && (was_quiet || !self.links.iter().flatten().any(is_paused)) {
                 break;
             }
             was_quiet = !moved;
@@ -749,7 +752,6 @@ impl<'a> Harness<'a> {
                 self.wanted.insert(station);
             }
             Action::Ready(ready) => {
-                self.say(format_args!("{ready:?}"));
                 let now = self.now();
                 if let Some((application, client)) = self.program() {
                     application.handle_ready(client, ready, now);
