@@ -65,6 +65,17 @@ impl Client {
         self.drain_upstream();
     }
 
+    /// Follows whatever can end the last wait of a history or a worker: a link's end, keys, a
+    /// verdict or a timer. Otherwise the reader's next poll would decide where `CaughtUp` stands.
+    pub(super) fn review_waits(&mut self) {
+        let mut last = None;
+        while let Some(id) = self.upstream.watched_after(last) {
+            self.announce_caught_up(id);
+            last = Some(id);
+        }
+        self.review_workers();
+    }
+
     /// Queues `CaughtUp` if the history has ended, and none of its facts still waits.
     pub(super) fn announce_caught_up(&mut self, id: UpstreamId) {
         if let Some(reader) = self.upstream.caught_up_reader(id)
