@@ -414,11 +414,14 @@ impl<'a> Harness<'a> {
         };
         let mut fault = None;
         // Any input lets a client renew its credit and its requests for jobs, so both runs begin
-        // with an incomplete frame.
-        let renews = self.setup.paced || self.setup.jobs;
-        let (head, tail) = bytes.split_at(bytes.len().min(renews.into()));
-        let head = Some(head).filter(|head| !head.is_empty());
-        for piece in head.into_iter().chain(cuts::pieces(tail, cuts)) {
+        // with an incomplete frame. A view takes one step with each read, and can try every link.
+        let has_view = (self.application.as_ref()).is_some_and(|it| it.views.is_open());
+        let reads = match has_view {
+            true => LINKS + 1,
+            false => usize::from(self.setup.paced || self.setup.jobs),
+        };
+        let (head, tail) = bytes.split_at(bytes.len().min(reads));
+        for piece in head.chunks(1).chain(cuts::pieces(tail, cuts)) {
             wire.io.input().extend_from_slice(piece);
             match wire.io.handle_read(self.under.machine(), now) {
                 Ok(intake) => wire.intake = intake,

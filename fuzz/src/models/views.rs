@@ -58,6 +58,10 @@ impl Views {
         });
     }
 
+    pub fn is_open(&self) -> bool {
+        self.open.is_some()
+    }
+
     pub fn close(&mut self, client: &mut Client, now: Now) {
         if let Some(View { id, .. }) = self.open.take() {
             client.close_view(now, id);
