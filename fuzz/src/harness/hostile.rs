@@ -413,12 +413,13 @@ impl<'a> Harness<'a> {
             return false;
         };
         let mut fault = None;
-        // Any input lets a client renew its credit and its requests for jobs, so both runs begin
-        // with an incomplete frame. A view takes one step with each read, and can try every link.
-        let has_view = (self.application.as_ref()).is_some_and(|it| it.views.is_open());
-        let reads = match has_view {
-            true => LINKS + 1,
-            false => usize::from(self.setup.paced || self.setup.jobs),
+        // Any input lets a client run its line, and renew its credit and its requests for jobs, so
+        // both runs begin with an incomplete frame. A view takes one step with each read, and can
+        // try every link.
+        let reads = match &self.application {
+            Some(application) if application.views.is_open() => LINKS + 1,
+            Some(_) => 1,
+            None => usize::from(self.setup.paced || self.setup.jobs),
         };
         let (head, tail) = bytes.split_at(bytes.len().min(reads));
         for piece in head.chunks(1).chain(cuts::pieces(tail, cuts)) {
