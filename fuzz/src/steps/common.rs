@@ -128,14 +128,19 @@ pub fn station(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) {
                 position: position(c),
             }),
         ),
-        12 => harness.frame(
-            at,
-            &Frame::Refused(Refused {
+        12 => {
+            // The application's steps pick among the requests that are not refused, so the peer
+            // must have read this one even from a lazy driver.
+            if harness.application.is_some() {
+                harness.drain();
+            }
+            let refused = Refused {
                 id,
                 limit: (b & 1 == 1).then_some(5),
                 reason: SubscribeRefusal::ALL[usize::from(c) % SubscribeRefusal::ALL.len()],
-            }),
-        ),
+            };
+            harness.frame(at, &Frame::Refused(refused));
+        }
         13 => harness.frame(
             at,
             &Frame::Progress(Progress {
