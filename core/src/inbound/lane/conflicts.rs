@@ -45,7 +45,7 @@ pub(super) struct Conflicts([Option<Conflict>; 2]);
 
 impl Conflicts {
     /// Counts a conflict. If two other epochs have open reports, ends the older one and returns it.
-    pub(super) fn ledger(&mut self, now: Instant, epoch: u64, seq: u64) -> Option<Conflict> {
+    pub(super) fn record(&mut self, now: Instant, epoch: u64, seq: u64) -> Option<Conflict> {
         let fresh = Conflict {
             epoch,
             first: seq,

@@ -33,7 +33,7 @@ pub(super) struct DuplicatePublisher {
 
 impl DuplicatePublisher {
     /// Records a live fact.
-    pub(super) fn ledger(&mut self, now: Instant, epoch: u64, seq: u64) {
+    pub(super) fn record(&mut self, now: Instant, epoch: u64, seq: u64) {
         let long = now >= self.since.saturating_add(MAX_OVERLAP);
         if let Some(counter) = self
             .counters

@@ -92,7 +92,7 @@ impl<T, S: Slots<T>> Lane<T, S> {
         let leader = self.ledgers.get(self.ledgers.leader);
         if let Some((last_seen, leader)) = last_seen.zip(leader) {
             let highest = leader.edge().unwrap_or(0);
-            (self.duplicate_publisher).ledger(last_seen, leader.epoch, highest);
+            (self.duplicate_publisher).record(last_seen, leader.epoch, highest);
         }
         let latest = self.ledgers.up_to(FIRST_REAL_EPOCH - 1).next();
         for ledger in leader.into_iter().chain(latest) {
