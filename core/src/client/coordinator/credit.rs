@@ -65,8 +65,8 @@ impl Client {
         self.drain_upstream();
     }
 
-    /// Follows whatever can end the last wait of a history or a worker: a link's end, keys, a
-    /// verdict or a timer. Otherwise the reader's next poll would decide where `CaughtUp` stands.
+    /// Queues each `CaughtUp` that is due, and reviews the workers. Call it after a link's end,
+    /// keys, a verdict or a timer, or the reader's next poll decides where that notice stands.
     pub(super) fn review_waits(&mut self) {
         let mut last = None;
         while let Some(id) = self.upstream.watched_after(last) {
