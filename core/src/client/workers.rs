@@ -5,7 +5,7 @@
 //! job. The first offer withdraws the other requests, because the job may block the driver's
 //! thread, and nobody would then answer a second offer. The offered job passes the same checks as
 //! any fact, and then waits here instead of in the reader's queue. Its offer ends in one way: the
-//! program takes it, the node has dropped it, or `TAKE_WITHIN` has passed.
+//! program takes it, the node has dropped it, or `TAKE_WITHIN` or its time to live has passed.
 //!
 //! A job whose offer has ended never reaches the program. If it still waits for a key or a verdict,
 //! the worker asks for no other until that wait is over, so it holds at most one job.
@@ -13,7 +13,7 @@
 use alloc::sync::{Arc, Weak};
 use alloc::vec::Vec;
 
-use crate::base::time::{Duration, Instant};
+use crate::base::time::{Duration, Instant, Now};
 use crate::wire::JobStep;
 use crate::{Delivery, LinkId, PublicationHash, SubscriptionId};
 
@@ -141,7 +141,7 @@ impl Worker {
     /// which must not count as a duplicate when it comes again.
     pub(super) fn review_offer(
         &mut self,
-        now: Instant,
+        now: Now,
         carriers: &[Carrier],
         tell: Tell<'_>,
     ) -> Option<PublicationHash> {
@@ -149,17 +149,18 @@ impl Worker {
         let is_held = |job: &Job| job.copy.iter().any(|(it, _)| it.strong_count() > 0);
         if let Some((from, until)) = job.offer {
             let is_carried = carriers.contains(&from);
+            let is_outdated = job.ready.iter().any(|it| it.has_outlived_ttl(now.wall));
             if is_carried && !is_held(job) {
                 tell(from, JobStep::Refused);
                 self.job = None;
                 return None;
-            } else if is_carried && now < until {
+            } else if is_carried && !is_outdated && now.mono < until {
                 return None;
             }
             tell(from, JobStep::Returned);
             job.offer = None;
             // A program that leaves a ready job untaken has stopped waiting.
-            self.is_waiting &= job.ready.take().is_none() || !is_carried;
+            self.is_waiting &= job.ready.take().is_none() || !is_carried || is_outdated;
         }
         let hash = job.copy.as_ref().map(|(_, hash)| *hash);
         self.job.take_if(|job| !is_held(job));

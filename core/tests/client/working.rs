@@ -2,12 +2,12 @@
 
 use tidings::code::{CloseReason, ObjectFault, SourceRefusal};
 use tidings::{
-    Action, Answer, ClientConfig, Item, Question, Ready, SourceAnswer, Sources, Subscribe,
+    Action, Answer, ClientConfig, Item, Now, Question, Ready, SourceAnswer, Sources, Subscribe,
     Verification,
 };
 
 use crate::common::{
-    self, NOTHING, Node, TOPIC, asked, at, base_config, lagging, open, realm, signer,
+    self, Fact, NOTHING, Node, TOPIC, asked, at, base_config, lagging, open, realm, signer,
 };
 use crate::worker::job;
 
@@ -99,6 +99,21 @@ fn an_untaken_job_goes_back_after_a_second_and_is_no_duplicate_when_it_comes_aga
     assert_eq!(node.words(), ["1"]);
     assert_eq!(node.told(0), [TAKEN, WANTED]);
     assert_eq!(node.faults(ObjectFault::Duplicate), 0);
+}
+
+#[test]
+fn a_job_that_outlives_its_time_to_live_before_the_poll_goes_back_and_the_worker_asks_again() {
+    for (step, told) in [(301_000, [TAKEN, WANTED]), (301_001, [RETURNED, WANTED])] {
+        let mut node = waiting(1, open());
+        let command = Fact {
+            ttl_ms: Some(1000),
+            ..job(1)
+        };
+        node.offer(0, 0, 1, &command.sign(&signer(7)));
+        node.time(Now::new(at(1).mono, at(step).wall));
+        assert_eq!(node.words().len(), usize::from(told[0] == TAKEN));
+        assert_eq!(node.told(0), told);
+    }
 }
 
 #[test]

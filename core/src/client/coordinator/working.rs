@@ -14,7 +14,7 @@ use crate::base::optional::Part;
 use crate::client::types::{Actions, Incoming, Origin, UpstreamId};
 use crate::client::workers::{Carrier, Worker, Workers};
 use crate::wire::{Event, Frame, JobStep, Object, capability};
-use crate::{Action, Delivery, Instant, Item, LinkId, Ready, SubscriptionId};
+use crate::{Action, Delivery, Instant, Item, LinkId, Now, Ready, SubscriptionId};
 
 /// What a client needs from its workers, which are an [optional](crate::base::optional) part.
 pub(super) trait Working: Part<State = Workers> {
@@ -179,7 +179,7 @@ impl Client {
             Some(_) => worker.is_waiting,
         };
         // The program is here, so its job is not overdue.
-        let mut told = self.review_worker(Instant::ORIGIN, reader);
+        let mut told = self.review_worker(Now::new(Instant::ORIGIN, self.now.wall), reader);
         if item.is_none() {
             let ((link, id), job) = self.workers.state_mut()?.get_mut(reader)?.take()?;
             (self.links).send_urgent(link, &Frame::Job(JobStep::Taken, id), &mut self.actions);
@@ -194,12 +194,12 @@ impl Client {
     fn review_each_worker(&mut self) {
         let workers = self.workers.state().into_iter().flat_map(|it| &it.all);
         for reader in Vec::from_iter(workers.map(|it| it.reader)) {
-            self.review_worker(self.now.mono, reader);
+            self.review_worker(self.now, reader);
         }
     }
 
     /// Tells the stations what has changed for a worker. Returns the last link that got a frame.
-    fn review_worker(&mut self, now: Instant, reader: SubscriptionId) -> Option<LinkId> {
+    fn review_worker(&mut self, now: Now, reader: SubscriptionId) -> Option<LinkId> {
         let subscriber = self.subscriptions.get(reader);
         let has_ended = subscriber.is_none_or(|it| it.has_ended());
         let is_working = !has_ended && self.finish.is_none();
