@@ -120,8 +120,8 @@ pub enum Refusal {
     /// The publication's [time to live](crate::Publish::ttl) has passed while it waited for a
     /// station, keys or room. It was not sent.
     Expired,
-    /// The client has a group in this realm, but none that covers the topic, so the payload would
-    /// leave in the clear. Correct the topic, or allow that with
+    /// The client has a group, but none that covers the topic, so the payload would leave in the
+    /// clear. Correct the topic, or allow that with
     /// [`ClientConfig::unsealed`](crate::ClientConfig::unsealed).
     NotSealed,
     /// A [job](crate::Publish::one) has waited for a free worker, and was not sent. Only the calls

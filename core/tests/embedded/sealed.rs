@@ -103,14 +103,12 @@ fn topics_under_the_prefix_are_never_published_unsealed() {
 }
 
 #[test]
-fn a_member_refuses_plaintext_in_its_realm_unless_its_settings_allow_it() {
+fn a_member_refuses_plaintext_in_any_realm_unless_its_settings_allow_it() {
     let mut device = joined();
     for topic in ["plant/hlal/door", "palnt/hall/door"] {
         assert_eq!(device.publish(topic, &[0x01]), Err(Refusal::NotSealed));
     }
     let (now, other) = (device.uptime(), tidings::RealmId::of_name("other"));
-    device
-        .node
-        .publish(now, other, "other/door", &[0x01])
-        .unwrap();
+    let elsewhere = device.node.publish(now, other, "other/door", &[0x01]);
+    assert_eq!(elsewhere, Err(Refusal::NotSealed));
 }

@@ -185,7 +185,7 @@ enum TidingsStatus tidings_station_address(struct TidingsClient *client,
                                            struct TidingsAddress *address);
 
 // Lets a client from `tidings_client_open` publish in the clear on the topics that `filter`
-// matches. A member refuses the topics of its realm that lie outside its group, unless this call
+// matches. A member refuses the topics that lie outside its group, in any realm, unless this call
 // or its invitation allows them. Each call adds a filter.
 enum TidingsStatus tidings_allow_unsealed(struct TidingsClient *client, const char *filter);
 

@@ -94,7 +94,7 @@ pub extern "C" fn tidings_station_address(
 }
 
 /// Lets a client from `tidings_client_open` publish in the clear on the topics that `filter`
-/// matches. A member refuses the topics of its realm that lie outside its group, unless this call
+/// matches. A member refuses the topics that lie outside its group, in any realm, unless this call
 /// or its invitation allows them. Each call adds a filter.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn tidings_allow_unsealed(

@@ -135,8 +135,8 @@ impl<'a, K: AsSigner + ?Sized> Config<'a, K> {
         self
     }
 
-    /// Lets a node that has joined a group publish in the clear on the other topics of that realm
-    /// which these filters match. By default, it refuses them all. It does not validate them.
+    /// Lets a node that has joined a group publish in the clear on the other topics that these
+    /// filters match, in any realm. By default, it refuses them all. It does not validate them.
     pub fn unsealed(mut self, filters: &'a [&'a str]) -> Self {
         self.unsealed = filters;
         self

@@ -44,8 +44,8 @@ impl<'a> Group<'a> {
         }
     }
 
-    pub(super) fn is_in(&self, realm: RealmId) -> bool {
-        self.scope.is_some_and(|(joined, _)| joined == realm)
+    pub(super) fn is_joined(&self) -> bool {
+        self.scope.is_some()
     }
 
     pub(super) fn covers(&self, realm: RealmId, topic: &str) -> bool {

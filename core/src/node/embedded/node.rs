@@ -246,9 +246,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
         check_name(topic, topic::check_topic)?;
         walk(payload, Simples::Anywhere, PAYLOAD).map_err(Refusal::BadPayload)?;
         let is_covered = self.group.covers(realm, topic);
-        if !is_covered
-            && self.group.is_in(realm)
-            && !topic::matches_any(self.config.unsealed, topic)
+        if !is_covered && self.group.is_joined() && !topic::matches_any(self.config.unsealed, topic)
         {
             return Err(Refusal::NotSealed);
         }

@@ -36,7 +36,7 @@ pub enum Refusal {
     NoSources,
     /// The link is not established. A node that resends needs no link once it knows the time.
     NoStation,
-    /// The joined group is in this realm, but does not cover the topic. Correct the topic, or allow
+    /// The node has joined a group, which does not cover the topic. Correct the topic, or allow
     /// plaintext there with [`Config::unsealed`](super::Config::unsealed).
     NotSealed,
     /// The signer failed.

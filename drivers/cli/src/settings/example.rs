@@ -92,7 +92,7 @@ trust = []                             # realm keys, as "REALM=KEYID"; these rea
 #keys = "group.keys"                   # from tidings group keygen; topics under its prefix are sealed
 #group = "demo/acme"                   # topics under this prefix are sealed or refused, never sent in the clear
 #grant = "node.grant"                  # fetch that group's keys from its distributor; needs key and trust
-unsealed = []                          # filters that may leave in the clear, in a realm where the node has a group
+unsealed = []                          # filters that may leave in the clear, although the node has a group
 #sources = "sources.toml"              # members and organisations, for --from members and org:NAME
 #outbox = "outbox"                     # facts wait in this folder until a station accepts them; needs key
 #tally = "15m"                        # sign a list of the sent facts this often; needs outbox

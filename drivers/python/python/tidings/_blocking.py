@@ -35,7 +35,7 @@ def open(
     address such as "tcp://127.0.0.1:7400". With an address, the node has a fresh key unless `key`
     names a file from `create_key`. `group_keys` names a file from `create_group_keys`.
 
-    A node that has a group refuses to publish on the other topics of that realm, because they
+    A node that has a group refuses to publish on all other topics, in any realm, because they
     would leave in the clear. `unsealed` lists the filters under which it may, in place of the
     target's own list.
 

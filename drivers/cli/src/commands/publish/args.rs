@@ -63,7 +63,7 @@ pub(crate) struct PubArgs {
     /// they have all; the outbox remembers this [default: node.tally of --config]
     #[arg(long, value_name = "TIME", value_parser = parse::duration, conflicts_with_all = ["one", "ttl"])]
     pub(crate) tally: Option<Duration>,
-    /// Allow plaintext on these topics, although the node has a group in their realm; repeatable
+    /// Allow plaintext on these topics, although the node has a group; repeatable
     /// [default: node.unsealed of --config]
     #[arg(long, value_name = "FILTER", value_parser = NodeConfig::parse_unsealed)]
     pub(crate) unsealed: Vec<String>,

@@ -160,6 +160,7 @@ fn a_mistyped_topic_leaves_no_plaintext(cell: &mut Cell) -> Outcome {
         bare$ pub acme/pay --realm demo -m salaries => 4 not_sealed
         desk$ pub demo/acne/pay -m salaries => 4 not_sealed…the group "demo/acme"…--unsealed
         desk$ pub acme/pay --realm demo -m salaries => 4 not_sealed…--unsealed
+        desk$ pub dmeo/acme/pay -m salaries => 4 not_sealed…the group "demo/acme"…--unsealed
         $ echo 'realm = "demo"' >>desk/node.toml
         desk$ pub dmeo/acme/pay -m salaries => 4 not_sealed…--unsealed
         desk$ pub dmeo/acme/pay -m salaries --unsealed '**' => 4 the station accepts only sealed
