@@ -28,10 +28,10 @@ use super::answer_timer::STATION_TIMEOUT;
 use super::traffic::{MIN_ADVANCE, Traffic};
 use super::transit::TransitTime;
 use crate::LinkError;
-use crate::api::action::Intake;
 use crate::base::time::{Duration, Instant, Now, WallMs, soonest};
 use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
 use crate::crypto::Signer;
+use crate::link::flow::Intake;
 use crate::link::{HandshakeStep, Link, PROBE_EVERY, Peer};
 use crate::wire::{
     Frame, FrameSplit, Goodbye, MAX_BATCH, NUMBER_LIMIT, PublishedRun, Role, capability, next_frame,

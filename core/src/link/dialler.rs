@@ -1,8 +1,8 @@
 //! Decides when a client dials each of its stations, and when a station dials each of its peers.
 //!
-//! The dialler opens no sockets. It produces `Action::Dial`, and its owner passes on what the
-//! driver reports. Each station cycles through `Dialling`, `Connected` and `Waiting`, so it has at
-//! most one link at a time. Every failed dial and every ended link is retried after a backoff,
+//! The dialler opens no sockets. It names the stations to dial, and its owner passes on what
+//! the driver reports. Each station cycles through `Dialling`, `Connected` and `Waiting`, so it has
+//! at most one link at a time. Every failed dial and every ended link is retried after a backoff,
 //! until the station is removed or the dialler is closed. The last errors stay for the owner's
 //! status.
 //!
@@ -19,13 +19,11 @@
 //! `handle_unanswered`. A late result is still accepted then. A result that no dial awaits is
 //! refused with `Misuse::NotDialled`.
 
-use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::backoff::Backoff;
 use super::connection::Ending;
 use super::growth::{Growth, LONGEST, SUCCESS};
-use crate::api::action::Action;
 use crate::base::deadlines::Deadlines;
 use crate::base::rng::Seed;
 use crate::base::time::{Duration, Instant, Now};
@@ -122,12 +120,12 @@ pub(crate) struct Dialler {
 }
 
 impl Dialler {
-    /// Creates a dialler and queues a `Dial` for every station.
+    /// Creates a dialler, and calls `dial` for every station.
     pub(crate) fn new(
         now: Now,
         expected: &[Option<NodeId>],
         seed: Seed,
-        actions: &mut impl Extend<Action>,
+        dial: impl FnMut(StationRef),
     ) -> Self {
         let mut dialler = Self {
             stations: Vec::with_capacity(expected.len()),
@@ -138,7 +136,7 @@ impl Dialler {
             avoids_misdirected: false,
         };
         let added = expected.iter().filter_map(|id| dialler.add(now, *id, seed));
-        actions.extend(added.map(|station| Action::Dial { station }));
+        added.for_each(dial);
         dialler
     }
 
@@ -293,16 +291,14 @@ impl Dialler {
 
     /// Fails the dial of [`next_unanswered`](Self::next_unanswered), and returns its station.
     ///
-    /// A `Dial` that is still among the driver's `actions` gets more time instead.
+    /// A dial that `is_queued` for the driver gets more time instead.
     pub(crate) fn handle_unanswered(
         &mut self,
         now: Now,
-        actions: &VecDeque<Action>,
+        is_queued: impl Fn(StationRef) -> bool,
     ) -> Option<StationRef> {
         let (_, overdue) = self.next_unanswered()?;
-        let is_it =
-            |action: &Action| matches!(action, Action::Dial { station } if *station == overdue);
-        if actions.iter().any(is_it) {
+        if is_queued(overdue) {
             self.get_mut(overdue)?.since = now;
             return None;
         }
@@ -421,12 +417,12 @@ impl Dialler {
         self.retries.next()
     }
 
-    /// Handles one due retry, and returns its `Dial`.
-    pub(crate) fn handle_timeout(&mut self, now: Now) -> Option<Action> {
+    /// Handles one due retry, and returns the station to dial.
+    pub(crate) fn handle_timeout(&mut self, now: Now) -> Option<StationRef> {
         let station = self.retries.pop_due(now.mono).filter(|_| !self.closed)?;
         let found = self.get_mut(station)?;
         found.state = DialState::Dialling;
         found.since = now;
-        Some(Action::Dial { station })
+        Some(station)
     }
 }

@@ -7,8 +7,8 @@
 use alloc::boxed::Box;
 use core::fmt;
 
-use crate::api::action::Transmit;
 use crate::diagnostic::{Direction, FrameReport};
+use crate::link::flow::Transmit;
 use crate::wire::{Frame, FrameSplit, Phase, next_frame};
 use crate::{LinkId, NodeId};
 

@@ -13,11 +13,11 @@ use alloc::collections::VecDeque;
 
 use super::runs::{OpenRun, Runs};
 use super::{Connection, Ending, NextFrame};
-use crate::api::action::{Action, Intake, Ready};
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Instant, Now};
 use crate::code::CloseReason;
 use crate::collections::arena::Arena;
+use crate::link::flow::Intake;
 use crate::link::{Binding, Link, LinkSettings};
 use crate::wire::Frame;
 use crate::wire::capability::{FLOW_CONTROL, SLOW_LINKS};
@@ -33,15 +33,6 @@ pub(crate) trait PendingOutput {
 pub(crate) enum LinkAction {
     Ready(LinkId),
     Close(LinkId, CloseReason),
-}
-
-impl From<LinkAction> for Action {
-    fn from(action: LinkAction) -> Self {
-        match action {
-            LinkAction::Ready(link) => Self::Ready(Ready::Link(link)),
-            LinkAction::Close(link, reason) => Self::Close { link, reason },
-        }
-    }
 }
 
 /// Totals over all connections, for the owner's status.

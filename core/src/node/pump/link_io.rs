@@ -10,9 +10,10 @@ use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::api::action::{Action, COPIED_BODY, Intake, LinkEvent, Transmit, Turn};
+use crate::api::action::{Action, LinkEvent, Turn};
 use crate::base::time::{Instant, Now};
 use crate::code::CloseReason;
+use crate::link::flow::{COPIED_BODY, Intake, Transmit};
 use crate::{Client, LinkError, LinkId, Misuse, Station};
 
 /// The methods that a driver calls on both [`Client`] and [`Station`].

@@ -14,9 +14,9 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::{PeerOutcome, Submission};
-use crate::api::action::Intake;
 use crate::base::time::Now;
 use crate::code::{DiagnosticCode, PublishRefusal, SubscribeRefusal};
+use crate::link::flow::Intake;
 use crate::station::logs::FrameResult;
 use crate::station::mesh::log_request_id;
 use crate::wire::{self, Frame, Freshness, Proof, SubscribePaced, Via, capability};

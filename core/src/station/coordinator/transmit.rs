@@ -12,9 +12,9 @@ use alloc::vec::Vec;
 
 use super::Station;
 use crate::LinkId;
-use crate::api::action::Transmit;
 use crate::base::time::Now;
 use crate::code::DiagnosticCode;
+use crate::link::flow::Transmit;
 use crate::station::links::Links;
 use crate::station::logs::{INVALID_ENTRY, Output};
 use crate::station::subscriptions::Subscriptions;

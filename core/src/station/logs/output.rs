@@ -17,9 +17,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::NodeId;
-use crate::api::action::COPIED_BODY;
 use crate::base::time::{Duration, Now};
 use crate::code::{ObjectFault, SkipReason};
+use crate::link::flow::COPIED_BODY;
 use crate::rules::credit::Credit;
 use crate::rules::verifier::Verifier;
 use crate::station::cursor::Cursor;
