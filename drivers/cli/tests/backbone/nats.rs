@@ -54,8 +54,8 @@ pub(crate) struct Nats {
     process: Option<Running>,
     program: PathBuf,
     pub(crate) folder: PathBuf,
-    port: String,
-    /// Keeps the port for routes from other tests, also while the server is down.
+    /// Keeps the ports for clients and for routes from other tests, also while the server is down.
+    port: TcpSocket,
     _cluster_port: Option<TcpSocket>,
 }
 
@@ -70,7 +70,7 @@ impl Nats {
             process: None,
             program: program("nats-server")?,
             folder: folder("nats"),
-            port: "-1".into(),
+            port: reserve_port(),
             _cluster_port: None,
         };
         fs::write(
@@ -109,20 +109,17 @@ impl Nats {
         let log = self.folder.join("log");
         let mut command = Command::new(&self.program);
         command
-            .args(["-c", "conf", "-p", &self.port])
+            .args(["-c", "conf", "-p", &self.address().port().to_string()])
             .current_dir(&self.folder);
         command
             .stdout(Stdio::null())
             .stderr(fs::File::create(&log).unwrap());
         let process = self.process.insert(Running::start(&mut command));
-        let mut text = String::new();
         wait_until(|| {
-            text = fs::read_to_string(&log).unwrap();
+            let text = fs::read_to_string(&log).unwrap();
             assert!(process.0.try_wait().unwrap().is_none(), "{text}");
             text.contains("Server is ready")
         });
-        let (_, rest) = text.split_once("client connections on 127.0.0.1:").unwrap();
-        self.port = rest.lines().next().unwrap().into();
     }
 
     /// Restarts the server with `from` replaced in its configuration.
@@ -169,7 +166,7 @@ impl Nats {
     }
 
     pub(crate) fn address(&self) -> SocketAddr {
-        ([127, 0, 0, 1], self.port.parse().unwrap()).into()
+        self.port.local_addr().unwrap()
     }
 
     pub(crate) fn station(&self, flags: &[&str]) -> Station {
