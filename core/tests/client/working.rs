@@ -3,7 +3,7 @@
 use tidings::code::{CloseReason, ObjectFault, SourceRefusal};
 use tidings::{
     Action, Answer, ClientConfig, Item, Now, Question, Ready, SourceAnswer, Sources, Subscribe,
-    Verification,
+    Turn, Verification,
 };
 
 use crate::common::{
@@ -110,7 +110,8 @@ fn a_job_that_outlives_its_time_to_live_before_the_poll_goes_back_and_the_worker
             ..job(1)
         };
         node.offer(0, 0, 1, &command.sign(&signer(7)));
-        node.time(Now::new(at(1).mono, at(step).wall));
+        let stepped = Now::new(at(1).mono, at(step).wall);
+        assert_eq!(node.client.handle_timeout(stepped), Turn::Done);
         assert_eq!(node.words().len(), usize::from(told[0] == TAKEN));
         assert_eq!(node.told(0), told);
     }
