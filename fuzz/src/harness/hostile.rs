@@ -141,6 +141,8 @@ pub struct Harness<'a> {
     drains: u32,
     /// Whether every lookup now gets a verdict.
     pub(super) has_recovered: bool,
+    /// Whether a client's application has published.
+    pub has_published: bool,
 }
 
 /// By connection (0: the readers) and id. Empty unless the streams are compared.
@@ -220,6 +222,7 @@ impl<'a> Harness<'a> {
             ending: false,
             drains: 0,
             has_recovered: false,
+            has_published: false,
         }
     }
 
@@ -407,6 +410,11 @@ impl<'a> Harness<'a> {
     /// Feeds bytes from a peer. Returns whether all were consumed on a link that has carried only
     /// whole frames.
     pub fn feed(&mut self, at: usize, bytes: &[u8]) -> bool {
+        // The bytes may end the link. Its unwritten publications would then move to another, and
+        // change which ids a station may name there. So even a lazy driver writes them first.
+        if self.style.lazy && self.has_published {
+            (0..LINKS).for_each(|link| _ = self.transmit(link));
+        }
         let now = self.now();
         let cuts = self.style.cuts;
         let Some(wire) = &mut self.links[at] else {
