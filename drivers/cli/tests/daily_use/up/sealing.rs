@@ -48,14 +48,19 @@ fn a_flag_never_narrows_the_seal_of_an_existing_folder() {
 }
 
 #[test]
-fn pub_refuses_plaintext_in_the_realm_of_any_configured_group() {
+fn pub_refuses_plaintext_in_every_realm_if_any_group_is_configured() {
     let site = Site::new();
     site.start("group keygen demo/acme group.keys").exits(0);
     let trust = format!("trust = ['demo={}']", "ab".repeat(32));
     let trusted = format!("group = 'demo/acme'\n{trust}");
     for (settings, words, is_refused) in [
         ("keys = 'group.keys'", "demo/open", true),
-        ("keys = 'group.keys'", "other/open", false),
+        ("keys = 'group.keys'", "other/open", true),
+        (
+            "keys = 'group.keys'\nunsealed = ['other/*']",
+            "other/open",
+            false,
+        ),
         (
             "keys = 'group.keys'\nunsealed = ['demo/*']",
             "demo/open",
@@ -64,7 +69,9 @@ fn pub_refuses_plaintext_in_the_realm_of_any_configured_group() {
         ("group = 'demo/acme'\nrealm = 'demo'", "dmeo/acme/pay", true),
         ("group = 'acme/pay'", "acme/pya --realm demo", true),
         (&trusted, "acme/pay --realm demo", true),
-        (&trusted, "open --realm other", false),
+        (&trusted, "dmeo/acme/pay", true),
+        (&trusted, "open --realm other", true),
+        (&trusted, "open --realm other --unsealed open", false),
     ] {
         site.write("node.toml", format!("[node]\n{settings}\n"));
         let flags = "--config node.toml --station tcp://127.0.0.1:PORT --wait 1ms";
