@@ -11,6 +11,7 @@
 //! hash is the only pass over the bytes.
 
 mod buffers;
+mod seals;
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -18,7 +19,9 @@ use core::ops::Range;
 use bytes::Bytes;
 
 use self::buffers::Buffers;
-use crate::crypto::{Seal, SealError, SignError, Signer, hash_all};
+use self::seals::PendingSeals;
+use crate::base::rng::Entropy;
+use crate::crypto::{Seal, SealError, SignError, Signer, Subkey, hash_all};
 use crate::wire::object::{PUBLICATION_LABEL, sign_object};
 use crate::wire::{BatchTree, Draft, MAX_BATCH};
 use crate::{Duration, PublicationHash, RealmId};
@@ -34,6 +37,9 @@ const FILLER: PublicationHash = PublicationHash::new([0; 48]);
 /// How long a client keeps to single signatures after a station has asked for them.
 pub(super) const SINGLY_FOR: Duration = Duration::from_secs(60);
 
+/// The id of a group key and this node's subkey for it.
+pub(super) type SealingKey<'a> = ([u8; 8], &'a Subkey);
+
 /// Publications of one realm that wait for a common signature.
 #[derive(Debug)]
 pub(super) struct PendingBatch<Id> {
@@ -41,6 +47,7 @@ pub(super) struct PendingBatch<Id> {
     /// The `tbs` of all members.
     encoded: Vec<u8>,
     members: Vec<(Id, Range<usize>)>,
+    seals: PendingSeals,
     buffers: Buffers,
 }
 
@@ -50,6 +57,7 @@ impl<Id> Default for PendingBatch<Id> {
             realm: None,
             encoded: Vec::new(),
             members: Vec::new(),
+            seals: PendingSeals::default(),
             buffers: Buffers::default(),
         }
     }
@@ -71,6 +79,7 @@ impl<Id> PendingBatch<Id> {
         self.buffers = Buffers::default();
         self.encoded.truncate(self.end());
         self.encoded.shrink_to_fit();
+        self.seals.sweep();
     }
 
     pub(super) fn needs_sweep(&self) -> bool {
@@ -82,20 +91,30 @@ impl<Id> PendingBatch<Id> {
         self.members.last().map_or(0, |(_, range)| range.end)
     }
 
-    /// Encodes a publication. It becomes a member with the next call of `add`.
+    /// Encodes a publication, which must then become a member through `add`. With a key, its
+    /// payload stays in the clear until [`seal`](Self::seal), or until another key comes.
     pub(super) fn encode(
         &mut self,
         draft: &Draft<'_>,
-        seal: Option<&Seal<'_>>,
+        key: Option<(SealingKey<'_>, &mut Entropy)>,
         signer: &dyn Signer,
-    ) -> Result<(), SealError> {
+    ) {
         self.realm = Some(draft.realm);
         self.encoded.truncate(self.end());
-        match seal {
-            Some(seal) => draft.encode_sealed_tbs(signer.profile(), seal, &mut self.encoded)?,
-            None => draft.encode_tbs(signer.profile(), &mut self.encoded),
+        let Some(((key_id, subkey), entropy)) = key else {
+            return draft.encode_tbs(signer.profile(), &mut self.encoded);
+        };
+        if !self.seals.accepts(subkey) {
+            self.seal(entropy);
         }
-        Ok(())
+        if let Some(body) = draft.encode_open_tbs(signer.profile(), &key_id, &mut self.encoded) {
+            self.seals.add(subkey, &draft.place(key_id), body);
+        }
+    }
+
+    /// Encrypts the payloads that wait for it, and wipes the copy of their key.
+    pub(super) fn seal(&mut self, entropy: &mut Entropy) {
+        self.seals.seal(&mut self.encoded, entropy);
     }
 
     pub(super) fn add(&mut self, id: Id) {
@@ -103,6 +122,7 @@ impl<Id> PendingBatch<Id> {
     }
 
     /// Empties the batch. Returns each member with its object, or with `None` if the signer failed.
+    /// If a member has a key, call [`seal`](Self::seal) first.
     pub(super) fn sign(
         &mut self,
         signer: &dyn Signer,
@@ -114,6 +134,7 @@ impl<Id> PendingBatch<Id> {
     }
 
     fn objects(&mut self, signer: &dyn Signer) -> Result<Vec<Bytes>, SignError> {
+        self.seals.finish().then_some(()).ok_or(SignError)?;
         let members = || {
             self.members
                 .iter()
@@ -156,9 +177,8 @@ pub(super) fn sign_together(
             if !batch.has_room(realm, draft.object_len(signer.profile())) {
                 sign(&mut batch);
             }
-            if batch.encode(&draft, None, signer).is_ok() {
-                batch.add(index);
-            }
+            batch.encode(&draft, None, signer);
+            batch.add(index);
         }
     }
     sign(&mut batch);

@@ -8,6 +8,7 @@ use alloc::boxed::Box;
 use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 
+use super::seal::Encrypt;
 use super::{Profile, SEAL_TAG, SignError, Signer};
 
 #[cfg(target_arch = "x86_64")]
@@ -26,9 +27,20 @@ pub(crate) fn encrypt(
     aad: &[u8],
     text: &mut [u8],
 ) -> Option<[u8; SEAL_TAG]> {
-    let nonce = Nonce::assume_unique_for_key(nonce);
-    let tag = cipher(key)?.seal_in_place_separate_tag(nonce, Aad::from(aad), text);
-    tag.ok()?.as_ref().try_into().ok()
+    encrypting(key, |encrypt| encrypt(nonce, aad, text))
+}
+
+/// Like [`encrypt`], for all the texts that `work` has under one key.
+pub(super) fn encrypting<R>(
+    key: &[u8; 32],
+    work: impl FnOnce(&Encrypt<'_>) -> Option<R>,
+) -> Option<R> {
+    let cipher = cipher(key)?;
+    work(&|nonce, aad, text| {
+        let nonce = Nonce::assume_unique_for_key(nonce);
+        let tag = cipher.seal_in_place_separate_tag(nonce, Aad::from(aad), text);
+        tag.ok()?.as_ref().try_into().ok()
+    })
 }
 
 /// Decrypts `ct` into `text`, which has the same length.

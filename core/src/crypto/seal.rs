@@ -134,18 +134,25 @@ impl SealContext<'_> {
         self.epoch.unwrap_or(0)
     }
 
-    /// Derives the nonce from fresh entropy and the publication's numbers.
-    ///
-    /// The numbers keep nonces distinct if a restored snapshot repeats the entropy.
-    fn nonce(&self, entropy: &[u8; 32]) -> [u8; 12] {
-        let numbers = [self.epoch_number(), self.seq, self.published_at.as_millis()];
-        let mut input = [0; 32 + 3 * 8];
-        input[..32].copy_from_slice(entropy);
-        input[32..].copy_from_slice(numbers.map(u64::to_be_bytes).as_flattened());
-        let hash = sha256(&input);
-        core::array::from_fn(|at| hash[at])
+    /// The numbers from which [`nonce_of`] derives the publication's nonce.
+    pub(crate) fn numbers(&self) -> [u64; 3] {
+        [self.epoch_number(), self.seq, self.published_at.as_millis()]
     }
 }
+
+/// Derives a nonce from fresh entropy and a publication's numbers.
+///
+/// The numbers keep nonces distinct if a restored snapshot repeats the entropy.
+pub(crate) fn nonce_of(entropy: &[u8; 32], numbers: [u64; 3]) -> [u8; 12] {
+    let mut input = [0; 32 + 3 * 8];
+    input[..32].copy_from_slice(entropy);
+    input[32..].copy_from_slice(numbers.map(u64::to_be_bytes).as_flattened());
+    let hash = sha256(&input);
+    core::array::from_fn(|at| hash[at])
+}
+
+/// Encrypts a text in place under a nonce and associated data, and returns the tag.
+pub(crate) type Encrypt<'a> = dyn Fn([u8; 12], &[u8], &mut [u8]) -> Option<[u8; SEAL_TAG]> + 'a;
 
 /// One publisher's encryption key for one period. It is wiped on drop and hidden from `Debug`
 /// output.
@@ -189,9 +196,20 @@ impl Subkey {
     ) -> Result<([u8; 12], [u8; SEAL_TAG]), SealError> {
         let mut buffer = [0; MAX_AAD];
         let aad = aad(context, &mut buffer).ok_or(SealError::TooLong)?;
-        let nonce = context.nonce(entropy);
-        let tag = wiping_stack(|| cipher::encrypt(&self.0, nonce, aad, text));
-        Ok((nonce, tag.ok_or(SealError::TooLong)?))
+        let nonce = nonce_of(entropy, context.numbers());
+        Ok((nonce, self.encrypting(|encrypt| encrypt(nonce, aad, text))?))
+    }
+
+    /// Sets up the cipher for `work`, which may encrypt many texts, and then wipes the stack.
+    pub(crate) fn encrypting<R>(
+        &self,
+        work: impl FnOnce(&Encrypt<'_>) -> Option<R>,
+    ) -> Result<R, SealError> {
+        #[cfg(feature = "aws-lc")]
+        let run = || cipher::encrypting(&self.0, work);
+        #[cfg(not(feature = "aws-lc"))]
+        let run = || work(&|nonce, aad, text| cipher::encrypt(&self.0, nonce, aad, text));
+        wiping_stack(run).ok_or(SealError::TooLong)
     }
 
     /// Decrypts `ct`, a ciphertext followed by its tag, in place and returns the plaintext.

@@ -10,6 +10,7 @@ mod opening;
 mod published_vectors;
 mod publishing;
 mod rules;
+mod sealed_batches;
 #[path = "../common/worker.rs"]
 mod worker;
 mod working;

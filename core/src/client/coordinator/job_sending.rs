@@ -140,7 +140,6 @@ impl Client {
         let now = self.now;
         let (ticket, old) = self.publishing.due_job(now)?;
         if let Some(request) = old {
-            self.entropy.refresh();
             let (publishing, groups, mut cx) = self.sending_parts();
             let key = groups.sealing_key(now, &request, true);
             let signed = key.map(|key| publishing.sign_job_again(&mut cx, ticket, key));

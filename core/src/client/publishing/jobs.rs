@@ -13,14 +13,14 @@ use alloc::string::String;
 
 use super::pauses::Pauses;
 use super::reassign::offer;
-use super::signing::{SealingKey, draft, object_len};
+use super::signing::{draft, object_len};
 use super::unsettled::Audience;
 use super::{Interest, Publishing, SendContext};
 use crate::api::action::Outcome;
 use crate::api::request::Publish;
 use crate::base::optional::Part;
 use crate::base::time::{Duration, Instant, Now, WallMs};
-use crate::client::batch::sign_draft;
+use crate::client::batch::{SealingKey, sign_draft};
 use crate::client::types::ANSWER_TIMEOUT;
 use crate::code::PublishRefusal::{self, Draining, NoWorker, QueueFull};
 use crate::collections::btree::BTreeMap;

@@ -49,6 +49,7 @@ impl Publisher {
         if !self.announce || self.announced.is_some() {
             return None;
         }
+        entropy.refresh();
         let id = *entropy.draw().first_chunk()?;
         self.announced = Some((request.realm, id));
         let mut payload = Vec::new();

@@ -6,18 +6,18 @@
 //! number. `choose_links` leaves its choice in `loads`, where the later steps read it.
 //!
 //! A batch is several publications that share one signature. A *member* of a batch is queued on its
-//! links without a signature. `sign_batch` adds that when the batch is full or a link needs the
-//! bytes, so no publication waits for a batch to fill.
+//! links without a signature. `sign_batch` encrypts and signs it when the batch is full or a link
+//! needs the bytes, so no publication waits for a batch to fill.
 
 use alloc::vec::Vec;
 
-use super::signing::{Outgoing, Provisional, SealingKey, draft, object_len};
+use super::signing::{Outgoing, Provisional, draft, object_len};
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Publishing, SendContext};
 use crate::api::action::Outcome;
 use crate::api::request::Publish;
 use crate::base::time::Now;
-use crate::client::batch::sign_draft;
+use crate::client::batch::{SealingKey, sign_draft};
 use crate::client::config::{Batches, ClientConfig};
 use crate::client::types::LinkLoad;
 use crate::crypto::SealError;
@@ -82,6 +82,10 @@ impl Publishing {
             unsettled.audience = Audience::Flush(self.submissions.add());
         }
         let ticket = self.send(cx, unsettled, departure);
+        if departure == Departure::Later {
+            // The batch may wait for long, and must not keep a key beyond its period.
+            self.batch.seal(cx.entropy);
+        }
         record!(cx, Entry::Payload(request.payload.len()));
         record!(cx, self.published(cx.now, Some(ticket), request, number));
         Ok(ticket)
@@ -218,16 +222,15 @@ impl Publishing {
         if len > limit as usize {
             return Err(Refusal::TooLarge { limit });
         }
-        let seal = key.map(|key| cx.seal(key));
         let fits = self.loads.iter().all(|load| load.fits_batched(len));
         let object = if may_batch && fits {
             if !self.batch.has_room(request.realm, len) {
                 self.sign_batch(cx);
             }
-            self.batch
-                .encode(&draft, seal.as_ref(), signer)
-                .map(|()| None)
+            (self.batch).encode(&draft, key.zip(Some(cx.entropy)), signer);
+            Ok(None)
         } else {
+            let seal = key.map(|key| cx.seal(key));
             sign_draft(&draft, seal.as_ref(), signer, len).map(Some)
         };
         let object = object.map_err(|error| match error {
@@ -283,6 +286,7 @@ impl Publishing {
         if self.batch.is_empty() {
             return;
         }
+        self.batch.seal(cx.entropy);
         for (ticket, object) in self.batch.sign(&*cx.config.signer.0) {
             let Some(unsettled) = self.unsettled.get_mut(ticket) else {
                 continue;

@@ -12,7 +12,7 @@ use super::SendContext;
 use crate::NodeId;
 use crate::api::request::Publish;
 use crate::base::time::{Instant, Now, WallMs};
-use crate::client::batch::{SINGLY_FOR, sign_draft, sign_encoded};
+use crate::client::batch::{SINGLY_FOR, SealingKey, sign_draft, sign_encoded};
 use crate::client::config::ClientConfig;
 use crate::client::types::Signed;
 use crate::collections::btree::BTreeMap;
@@ -20,9 +20,6 @@ use crate::crypto::{SignError, Signer, Subkey};
 use crate::journal::record;
 use crate::rules::sequences::SequenceNumber;
 use crate::wire::{Body, Draft, Object, Route};
-
-/// The id of a group key and this node's subkey for it.
-pub(super) type SealingKey<'a> = ([u8; 8], &'a Subkey);
 
 /// An encoded publication.
 #[derive(Debug)]

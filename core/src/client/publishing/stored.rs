@@ -15,13 +15,13 @@ use core::task::Waker;
 use bytes::Bytes;
 
 use super::send::{Departure, SMALL_PAYLOAD, limit_without_link};
-use super::signing::{Outgoing, SealingKey, draft, object_len};
+use super::signing::{Outgoing, draft, object_len};
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Publishing, SendContext};
 use crate::api::request::Publish;
 use crate::base::time::WallMs;
-use crate::client::batch::PendingBatch;
 use crate::client::batch::sign_draft;
+use crate::client::batch::{PendingBatch, SealingKey};
 use crate::client::config::{Batches, ClientConfig};
 use crate::client::types::{Numbered, Settled, StoredPublication};
 use crate::rules::sequences::SequenceNumber;
@@ -100,28 +100,28 @@ impl Signing {
         let ttl_ms = fact.request.ttl_ms()?;
         let draft = draft(self.node, cx.now.wall, &fact.request, fact.number, ttl_ms);
         let len = object_len(&draft, key.is_some(), cx.config);
-        let seal = key.map(|key| cx.seal(key));
         if cx.config.batches != Batches::Sign {
+            let seal = key.map(|key| cx.seal(key));
             return sign_draft(&draft, seal.as_ref(), signer, len).or(Err(Refusal::Signer));
         }
         if !self.batch.has_room(draft.realm, len) {
-            self.sign_batch(cx.config);
+            self.sign_batch(cx);
         }
-        if self.batch.encode(&draft, seal.as_ref(), signer).is_ok() {
-            self.batch.add(self.results.len());
-        }
+        (self.batch).encode(&draft, key.zip(Some(cx.entropy)), signer);
+        self.batch.add(self.results.len());
         Err(Refusal::Signer)
     }
 
-    fn sign_batch(&mut self, config: &ClientConfig) {
-        for (index, object) in self.batch.sign(&*config.signer.0) {
+    fn sign_batch(&mut self, cx: &mut SendContext<'_>) {
+        self.batch.seal(cx.entropy);
+        for (index, object) in self.batch.sign(&*cx.config.signer.0) {
             self.results[index] = object.ok_or(Refusal::Signer);
         }
     }
 
     /// Returns a result for each fact, in order.
-    pub(crate) fn finish(mut self, config: &ClientConfig) -> Vec<Result<Bytes, Refusal>> {
-        self.sign_batch(config);
+    pub(crate) fn finish(mut self, cx: &mut SendContext<'_>) -> Vec<Result<Bytes, Refusal>> {
+        self.sign_batch(cx);
         self.results
     }
 }

@@ -120,7 +120,7 @@ fn failed_decryption_leaves_the_buffer_unchanged() {
 }
 
 fn nonce_of(place: &SealContext<'_>, entropy: &[u8; 32]) -> [u8; 12] {
-    place.nonce(entropy)
+    super::nonce_of(entropy, place.numbers())
 }
 
 #[test]

@@ -115,6 +115,6 @@ impl Plumbing for Endpoint {
     }
 
     fn try_publish(&mut self, now: Now, request: Publish) -> Result<Ticket, Refused<Publish>> {
-        self.links.publish(now, request)
+        self.links.pump.client_mut().publish(now, request)
     }
 }

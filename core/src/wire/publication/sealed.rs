@@ -3,6 +3,8 @@
 
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;
+#[cfg(feature = "alloc")]
+use core::ops::Range;
 
 use super::decode::payload_bounds;
 use super::{Body, Draft, Publication, Sealed, object_len};
@@ -11,9 +13,36 @@ use crate::crypto::Signer;
 use crate::crypto::{
     OpenError, PeriodKey, Profile, SEAL_SCHEME, SEAL_TAG, Seal, SealContext, SealError, Subkey,
 };
-use crate::wire::cbor::{Counter, RoomSink, Simples, Writer, walk};
+use crate::wire::cbor::{Counter, RoomSink, Simples, Sink, Writer, walk};
 #[cfg(feature = "alloc")]
 use crate::wire::object::PUBLICATION_LABEL;
+
+/// Where the values of `nonce`, `key_id` and `scheme` begin, counted from the end of `ct`.
+#[cfg(feature = "alloc")]
+const BEHIND_CT: [usize; 3] = [7, 7 + 12 + 8, 7 + 12 + 8 + 8 + 7];
+
+/// The place of a payload that [`Draft::encode_open_tbs`] has left in the clear.
+#[cfg(feature = "alloc")]
+#[derive(Debug)]
+pub(crate) struct OpenBody(Range<usize>);
+
+#[cfg(feature = "alloc")]
+impl OpenBody {
+    /// Lets `encrypt` encrypt the payload in place, and fills in its tag and the nonce.
+    #[inline]
+    pub(crate) fn seal(
+        &self,
+        encoded: &mut [u8],
+        nonce: [u8; 12],
+        encrypt: impl FnOnce(&mut [u8]) -> Option<[u8; SEAL_TAG]>,
+    ) -> Option<()> {
+        let (front, rest) = encoded.split_at_mut_checked(self.0.end)?;
+        let (tag, rest) = rest.split_first_chunk_mut()?;
+        *rest.get_mut(BEHIND_CT[0]..)?.first_chunk_mut()? = nonce;
+        *tag = encrypt(front.get_mut(self.0.start..)?)?;
+        Some(())
+    }
+}
 
 impl Draft<'_> {
     /// Returns the context that the ciphertext is bound to under `key_id`.
@@ -43,6 +72,26 @@ impl Draft<'_> {
             let place = self.place(seal.key_id);
             seal.subkey.seal(&place, &seal.entropy, text)
         })
+    }
+
+    /// Like [`encode_sealed_tbs`](Self::encode_sealed_tbs), but leaves the encryption to the
+    /// result. Returns `None` if the body is sealed already.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn encode_open_tbs(
+        &self,
+        profile: Profile,
+        key_id: &[u8; 8],
+        out: &mut Vec<u8>,
+    ) -> Option<OpenBody> {
+        let Body::Payload(plain) = self.body else {
+            self.encode_tbs(profile, out);
+            return None;
+        };
+        self.encode_before_ct(profile, plain.len() + SEAL_TAG, out);
+        let body = OpenBody(out.len()..out.len() + plain.len());
+        Writer::new(out).raw(plain).raw(&[0; SEAL_TAG]);
+        self.encode_behind_ct(&[0; 12], key_id, out);
+        Some(body)
     }
 
     /// Returns the length of the sealed and signed object.
@@ -88,21 +137,31 @@ impl Draft<'_> {
             self.encode_tbs(profile, out);
             return Ok(());
         };
-        self.encode_front(profile, out);
         let len = plain.len().saturating_add(SEAL_TAG);
-        let w = &mut Writer::new(out);
-        w.text("sealed").map(4).text("ct").bytes_head(len);
+        self.encode_before_ct(profile, len, out);
         let mut nonce = [0; 12];
         if let Some((text, tag)) = out.room(len).and_then(<[u8]>::split_last_chunk_mut) {
             text.copy_from_slice(plain);
             (nonce, *tag) = seal(text)?;
         }
+        self.encode_behind_ct(&nonce, key_id, out);
+        Ok(())
+    }
+
+    #[inline]
+    fn encode_before_ct<S: Sink + ?Sized>(&self, profile: Profile, len: usize, out: &mut S) {
+        self.encode_front(profile, out);
         let w = &mut Writer::new(out);
-        w.text("nonce").bytes(&nonce);
+        w.text("sealed").map(4).text("ct").bytes_head(len);
+    }
+
+    #[inline]
+    fn encode_behind_ct<S: Sink + ?Sized>(&self, nonce: &[u8; 12], key_id: &[u8; 8], out: &mut S) {
+        let w = &mut Writer::new(out);
+        w.text("nonce").bytes(nonce);
         w.text("key_id").bytes(key_id);
         w.text("scheme").unsigned(SEAL_SCHEME.into());
         self.encode_back(None, out);
-        Ok(())
     }
 }
 
@@ -170,7 +229,20 @@ impl<'a> Publication<'a> {
 /// Whether a publication has the keys `one`, `epoch` and `ttl_ms`. They count towards its limits.
 type Options = [bool; 3];
 
-impl Sealed<'_> {
+impl<'a> Sealed<'a> {
+    /// Finds the body again in a publication that has been parsed, from the place of its `ct`.
+    #[cfg(feature = "alloc")]
+    #[inline]
+    pub(crate) fn at(object: &'a [u8], ct: Range<usize>) -> Option<Self> {
+        let (rest, [nonce, key_id, scheme]) = (object.get(ct.end..)?, BEHIND_CT);
+        Some(Self {
+            ct: object.get(ct)?,
+            nonce: rest.get(nonce..)?.first_chunk()?,
+            key_id: rest.get(key_id..)?.first_chunk()?,
+            scheme: *rest.get(scheme)?,
+        })
+    }
+
     /// As [`Publication::unseal`], for a caller that has kept the publication's fields.
     pub(crate) fn open<'t>(
         &self,

@@ -15,7 +15,7 @@ use tidings::{
 };
 
 pub use crate::files::epoch::EpochFailure;
-use crate::{ClientRef, EpochFile, Hosted, IncomingCall, WaitError};
+use crate::{ClientRef, EpochFile, IncomingCall, WaitError};
 
 /// The number of items that a subscriber reads between retries of paused links. A link that has
 /// paused for a full queue may continue once the subscriber has made room.
@@ -222,9 +222,6 @@ pub fn publish(
 ) -> Result<Ticket, Refused<Publish>> {
     if let Some(upto) = kept {
         client.epochs_kept(upto);
-    }
-    if client.draws_entropy(&request) {
-        client.refresh_entropy();
     }
     client.publish(now, request)
 }
