@@ -3,13 +3,12 @@
 //! It keeps the bytes as they arrived, and its methods return parts of them. Cloning it for several
 //! subscriptions therefore copies no payload.
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::ops::Range;
 
 use crate::base::time::WallMs;
 use crate::code::{ObjectFault, UnopenedReason};
-use crate::crypto::{OpenError, PeriodKey, Profile, SealContext, Subkey};
+use crate::crypto::{OpenError, PeriodKey, Profile, SEAL_TAG, SealContext, Subkey};
 use crate::inbound::lane::Repeat;
 use crate::record::Record;
 use crate::wire::{self, Body, DecodeError, Freshness, PayloadError, Publication, Via};
@@ -21,7 +20,8 @@ pub struct Delivery {
     bytes: Arc<[u8]>,
     tbs: Range<u32>,
     topic: Range<u32>,
-    payload: Range<u32>,
+    /// The payload, or its ciphertext.
+    body: Range<u32>,
     publisher: u32,
     realm: u32,
     epoch: u64,
@@ -43,8 +43,10 @@ pub struct Delivery {
     pub(crate) place: u64,
     /// Set if the subscription belongs to a view.
     pub(crate) view_part: Option<ViewPart>,
-    /// Boxed to keep the common unsealed delivery cheap to move.
-    seal: Option<Box<Sealed>>,
+    /// `None` if the publication is not sealed.
+    seal: Option<SealState>,
+    /// Present once it is opened: the plaintext, followed by unused space where the tag was.
+    plaintext: Option<Arc<[u8]>>,
     /// Set if the publication arrived unsealed while its group's policy was unknown.
     pub(crate) policy_check: Option<PolicyCheck>,
     pub(crate) term: Option<Record>,
@@ -69,20 +71,11 @@ pub(crate) enum PolicyCheck {
 }
 
 /// The decryption state of a sealed publication.
-#[derive(Clone)]
-struct Sealed {
-    key_id: [u8; 8],
-    nonce: [u8; 12],
-    scheme: u8,
-    state: SealState,
-}
-
-#[derive(Clone)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum SealState {
     /// Not yet decrypted.
     Closed,
-    /// The plaintext, followed by unused space where the tag was.
-    Opened(Arc<[u8]>),
+    Opened,
     /// Decryption failed, so the subscriber gets a notice instead.
     Unopened(UnopenedReason),
 }
@@ -96,24 +89,16 @@ pub(crate) fn range_in(outer: &[u8], inner: &[u8]) -> Range<u32> {
 impl Delivery {
     /// Copies the publication, because a slice would keep the whole read buffer alive.
     pub(crate) fn copied(publication: &Publication<'_>, via: Via, station: StationRef) -> Self {
-        let (payload, seal) = match publication.body {
+        let (body, seal) = match publication.body {
             Body::Payload(payload) => (payload, None),
-            Body::Sealed(sealed) => {
-                let seal = Sealed {
-                    key_id: *sealed.key_id,
-                    nonce: *sealed.nonce,
-                    scheme: sealed.scheme,
-                    state: SealState::Closed,
-                };
-                (sealed.ct, Some(Box::new(seal)))
-            }
+            Body::Sealed(sealed) => (sealed.ct, Some(SealState::Closed)),
         };
         let bytes = publication.bytes;
         let [realm, publisher] = publication.ids;
         Self {
             tbs: range_in(bytes, publication.tbs),
             topic: range_in(bytes, publication.topic.as_bytes()),
-            payload: range_in(bytes, payload),
+            body: range_in(bytes, body),
             publisher: range_in(bytes, publisher).start,
             realm: range_in(bytes, realm).start,
             epoch: publication.epoch.unwrap_or(0),
@@ -132,6 +117,7 @@ impl Delivery {
             place: 0,
             view_part: None,
             seal,
+            plaintext: None,
             policy_check: None,
             term: None,
             bytes: Arc::from(bytes),
@@ -275,36 +261,45 @@ impl Delivery {
 
     /// Returns the key period's id if the payload was sealed.
     pub fn seal_key_id(&self) -> Option<[u8; 8]> {
-        self.seal.as_ref().map(|seal| seal.key_id)
+        self.sealed_body().map(|sealed| *sealed.key_id)
+    }
+
+    #[inline]
+    fn sealed_body(&self) -> Option<wire::Sealed<'_>> {
+        self.seal?;
+        wire::Sealed::at(
+            &self.bytes,
+            self.body.start as usize..self.body.end as usize,
+        )
     }
 
     /// Returns the key id while decryption is pending.
     pub(crate) fn sealed_under(&self) -> Option<[u8; 8]> {
-        let seal = self.seal.as_ref()?;
-        matches!(seal.state, SealState::Closed).then_some(seal.key_id)
+        self.seal.filter(|seal| *seal == SealState::Closed)?;
+        self.seal_key_id()
     }
 
     /// Returns the reason and the key id if the payload is still encrypted.
     pub(crate) fn unopened(&self) -> Option<(UnopenedReason, [u8; 8])> {
-        let Some(seal) = &self.seal else {
+        let Some(seal) = self.seal else {
             return match self.policy_check? {
                 PolicyCheck::Allowed | PolicyCheck::Refused => None,
                 PolicyCheck::Pending => Some((UnopenedReason::NoGroup, [0; 8])),
                 PolicyCheck::Failed(reason) => Some((reason, [0; 8])),
             };
         };
-        match seal.state {
-            SealState::Opened(_) => None,
-            SealState::Closed => Some((UnopenedReason::NoGroup, seal.key_id)),
-            SealState::Unopened(reason) => Some((reason, seal.key_id)),
-        }
+        let reason = match seal {
+            SealState::Opened => return None,
+            SealState::Closed => UnopenedReason::NoGroup,
+            SealState::Unopened(reason) => reason,
+        };
+        Some((reason, self.seal_key_id().unwrap_or_default()))
     }
 
     /// Whether the payload is clear or has been decrypted.
     #[inline]
     pub(crate) fn is_readable(&self) -> bool {
-        let seal = self.seal.as_ref();
-        seal.is_none_or(|seal| matches!(seal.state, SealState::Opened(_)))
+        self.seal.is_none_or(|seal| seal == SealState::Opened)
     }
 
     /// Whether the publication is unsealed, and has waited for a policy that forbids that.
@@ -314,7 +309,7 @@ impl Delivery {
 
     pub(crate) fn set_unopened(&mut self, reason: UnopenedReason) {
         match &mut self.seal {
-            Some(seal) => seal.state = SealState::Unopened(reason),
+            Some(seal) => (*seal, self.plaintext) = (SealState::Unopened(reason), None),
             None => self.policy_check = Some(PolicyCheck::Failed(reason)),
         }
     }
@@ -337,7 +332,16 @@ impl Delivery {
         profile: Profile,
     ) -> Result<(), UnopenedReason> {
         let tampered = UnopenedReason::TagInvalid;
-        let (sealed, place) = self.sealed_body().ok_or(tampered)?;
+        let sealed = self.sealed_body().ok_or(tampered)?;
+        let place = SealContext {
+            realm: self.realm(),
+            topic: self.topic(),
+            publisher: self.publisher(),
+            epoch: self.epoch(),
+            seq: self.seq,
+            published_at: self.published_at,
+            key_id: *sealed.key_id,
+        };
         let mut text: Arc<[u8]> = core::iter::repeat_n(0, sealed.ct.len()).collect();
         let room = Arc::get_mut(&mut text).ok_or(tampered)?;
         let options = [self.anycast, self.has_epoch, self.has_ttl];
@@ -348,53 +352,22 @@ impl Delivery {
             }
             opened => opened,
         };
-        let opened = opened.map_err(|_| tampered)?;
-        let payload = 0..opened.len() as u32;
-        let seal = self.seal.as_mut().ok_or(tampered)?;
-        seal.state = SealState::Opened(text);
-        self.payload = payload;
+        opened.map_err(|_| tampered)?;
+        (self.seal, self.plaintext) = (Some(SealState::Opened), Some(text));
         Ok(())
-    }
-
-    /// As [`Publication::sealed`], without parsing the publication again. Call it before the
-    /// payload is opened.
-    fn sealed_body(&self) -> Option<(wire::Sealed<'_>, SealContext<'_>)> {
-        let seal = self.seal.as_ref()?;
-        let sealed = wire::Sealed {
-            ct: self.payload(),
-            nonce: &seal.nonce,
-            key_id: &seal.key_id,
-            scheme: seal.scheme,
-        };
-        let place = SealContext {
-            realm: self.realm(),
-            topic: self.topic(),
-            publisher: self.publisher(),
-            epoch: self.epoch(),
-            seq: self.seq,
-            published_at: self.published_at,
-            key_id: seal.key_id,
-        };
-        Some((sealed, place))
     }
 
     /// Returns the bytes this delivery occupies after decryption.
     pub(crate) fn weight(&self) -> usize {
-        let opened = self.seal.as_ref().map_or(0, |seal| match &seal.state {
-            SealState::Opened(text) => text.len(),
-            _ => self.payload.len(),
-        });
-        self.bytes.len() + opened
+        self.bytes.len() + self.seal.map_or(0, |_| self.body.len())
     }
 
     /// Returns the payload: one CBOR value (WIRE.md section 2).
     pub fn payload(&self) -> &[u8] {
-        let (start, end) = (self.payload.start as usize, self.payload.end as usize);
-        let from = match self.seal.as_ref().map(|seal| &seal.state) {
-            Some(SealState::Opened(text)) => text,
-            _ => &self.bytes,
-        };
-        from.get(start..end).unwrap_or_default()
+        match &self.plaintext {
+            Some(text) => text.split_last_chunk::<SEAL_TAG>().map_or(&[], |it| it.0),
+            None => self.view(&self.body),
+        }
     }
 
     /// Deserialises the payload, in the compact or the human-readable forms of `T`. See
@@ -440,7 +413,7 @@ impl core::fmt::Debug for Delivery {
             .field("epoch", &self.epoch())
             .field("seq", &self.seq)
             .field("late", &self.late)
-            .field("bytes", &self.payload.len())
+            .field("bytes", &self.payload().len())
             .finish_non_exhaustive()
     }
 }
