@@ -11,7 +11,7 @@ mod write;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-pub(crate) use self::cuts::Cuts;
+pub use self::cuts::Cuts;
 pub(crate) use self::write::RunWriter;
 use super::NUMBER_LIMIT;
 use super::batch::{MAX_BATCH, Node, PartialTree, Proof, is_batch_size};

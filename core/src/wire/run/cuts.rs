@@ -17,7 +17,7 @@ const SEAL: usize = 24;
 
 /// The cuts of the latest `tbs`. They mostly fit the next one, which then needs no parsing.
 #[derive(Debug, Default)]
-pub(crate) struct Cuts {
+pub struct Cuts {
     /// The ends of the parts before the body.
     ends: [usize; BODY],
     heads: Heads,

@@ -20,11 +20,12 @@ impl Entry {
     /// key, their signature, their shared fields and the upper hashes of their paths. The topic's
     /// text is a part of its own.
     ///
-    /// Contents that are no publication are all in the last part.
+    /// Contents that are no publication are all in the last part. `cuts` spares the parsing of an
+    /// entry that has the shape of the previous one.
     #[doc(hidden)]
-    pub fn parts(&self) -> [&[u8]; 22] {
+    pub fn parts(&self, cuts: &mut Cuts) -> [&[u8]; 22] {
         let mut rest = &*self.bytes;
-        let lengths = self.part_lengths().unwrap_or_default();
+        let lengths = self.part_lengths(cuts).unwrap_or_default();
         core::array::from_fn(|index| {
             let length = lengths
                 .get(index)
@@ -34,13 +35,12 @@ impl Entry {
     }
 
     /// The lengths of all parts but the last. A short path leaves the final parts empty.
-    fn part_lengths(&self) -> Option<[usize; 21]> {
+    fn part_lengths(&self, cuts: &mut Cuts) -> Option<[usize; 21]> {
         let object = Object::parse(self.signed_object()?).ok()?;
         let before_tbs = object.tbs.as_ptr().addr() - object.bytes.as_ptr().addr();
         let before_signature =
             object.bytes.len() - before_tbs - object.tbs.len() - object.signature.len();
-        let [front, seq, epoch, realm, topic, body, publisher, date] =
-            Cuts::default().cut(object.tbs);
+        let [front, seq, epoch, realm, topic, body, publisher, date] = cuts.cut(object.tbs);
         // The epochs of a publisher's topics differ only in their low bytes.
         let low_epoch = epoch.len().min(4);
         // The key `topic` takes 6 bytes, and the head of its text 1 to 3.

@@ -12,6 +12,7 @@ use std::ops::ControlFlow;
 use bytes::{Buf, BufMut};
 use tidings::WallMs;
 use tidings::store::{Entry, Rank};
+use tidings::wire::Cuts;
 
 use super::tables;
 use crate::sqlite::rows::{Write, put_topic, take_topic};
@@ -181,6 +182,8 @@ struct Fields<'a> {
     parts: [&'a [u8]; PARTS],
     /// The length of all parts. Only reading keeps it.
     length: usize,
+    /// Only writing keeps them.
+    cuts: Cuts,
 }
 
 impl<'a> Fields<'a> {
@@ -196,7 +199,7 @@ impl<'a> Fields<'a> {
             mask |= TOPIC;
             put_topic(body, &entry.topic);
         }
-        let parts = entry.parts();
+        let parts = entry.parts(&mut self.cuts);
         for (index, (part, previous)) in parts.iter().zip(&self.parts).enumerate() {
             if part == previous {
                 continue;
