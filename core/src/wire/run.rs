@@ -14,7 +14,7 @@ use core::ops::Range;
 pub use self::cuts::Cuts;
 pub(crate) use self::write::RunWriter;
 use super::NUMBER_LIMIT;
-use super::batch::{MAX_BATCH, Node, PartialTree, Proof, is_batch_size};
+use super::batch::{MAX_BATCH, MAX_BATCH_OVERHEAD, Node, PartialTree, Proof, is_batch_size};
 use super::cbor::Strict;
 use super::frames::{Event, Frame, Publish, Published, PublishedRun};
 use super::object::{signature_id, write_batch_signature, write_front};
@@ -26,6 +26,9 @@ const PARTS: usize = 8;
 
 /// The most bytes that a member takes over from the one before it.
 const MAX_SHARED: usize = 1024;
+
+/// An object is at most this much longer than its `tbs`.
+const OBJECT_OVERHEAD: usize = 128 + MAX_BATCH_OVERHEAD;
 
 /// The tag of a member. Any other tag is the level of a hash, plus one.
 const MEMBER: u64 = 0;
@@ -193,6 +196,7 @@ impl Run {
             }
             let len = read_parts(&mut items, &mut parts)?;
             let (start, out) = (self.objects.len(), &mut self.objects);
+            out.reserve(len + OBJECT_OVERHEAD);
             write_front(out, key, len);
             let tbs = out.len()..out.len() + len;
             parts.iter().for_each(|part| out.extend_from_slice(part));

@@ -9,11 +9,12 @@
 //! another link has used the buffer meanwhile, the run is expanded again. An invalid run gives a
 //! `LinkError`.
 
-use crate::wire::{Frame, Identity, Proof, Run};
+use crate::wire::{DEFAULT_MAX_FRAME, Frame, Identity, Proof, Run};
 use crate::{LinkError, LinkId};
 
-/// Larger buffers are freed after their run, in bytes.
-const RETAINED_BYTES: usize = 256 * 1024;
+/// Larger buffers are freed after their run. Each page of a new one costs a fault, so this is enough
+/// for the longest publication under the default limit.
+const RETAINED_BYTES: usize = 2 * DEFAULT_MAX_FRAME as usize;
 
 /// A run and the position in it.
 #[derive(Debug)]

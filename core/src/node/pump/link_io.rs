@@ -199,15 +199,32 @@ impl LinkIo {
         machine: &mut (impl Machine + ?Sized),
         now: Now,
     ) -> Result<Intake, LinkError> {
+        let intake = self.pass_input(machine, now);
+        self.trim_input();
+        intake
+    }
+
+    /// Like `handle_read`, for a driver that knows when input pauses, and only then calls
+    /// `trim_input`.
+    #[doc(hidden)]
+    pub fn pass_input(
+        &mut self,
+        machine: &mut (impl Machine + ?Sized),
+        now: Now,
+    ) -> Result<Intake, LinkError> {
         self.grown = self.grown.max(self.input.capacity());
         let intake = machine.handle_input(now, self.link, &mut self.input);
         self.may_read = intake == Ok(Intake::Open);
+        intake
+    }
+
+    /// Shrinks a large read buffer that is mostly empty, even if it holds the start of a frame.
+    #[doc(hidden)]
+    pub fn trim_input(&mut self) {
         if self.grown > MAX_IDLE_INPUT && self.input.len() < self.grown / 4 {
-            // Shrink the buffer after a long frame, even if more input follows it.
             self.input = BytesMut::from(&self.input[..]);
             self.grown = self.input.capacity();
         }
-        intake
     }
 
     /// Gathers the next write unless one is in progress. Returns whether there is output.

@@ -24,13 +24,17 @@ use tidings::{Instant, Intake, LinkId, Now, soonest};
 
 use self::coalescing::Coalescing;
 use crate::net::transport::SLICES;
-use crate::{IoCounters, Socket, Transport, timeouts, would_block};
+use crate::{IoCounters, MAX_READ, Socket, Transport, timeouts, would_block};
 
 /// How often a blocked write is retried without a readiness event.
 ///
 /// Linux reports a socket as writable only when a third of its send buffer is free. A slow
 /// subscriber can need many seconds for that, and the station would treat it as stalled.
 const WRITE_RETRY: Duration = Duration::from_millis(250);
+
+/// How long a dialled link keeps its read buffer after it has needed more than one read's worth.
+/// Each page of a new buffer costs a fault.
+const KEEP_INPUT: Duration = Duration::from_secs(1);
 
 /// The driver's state for one link.
 ///
@@ -45,6 +49,8 @@ pub struct LinkTask {
     wrote: usize,
     /// Whether the input holds bytes that the core has not seen.
     new_input: bool,
+    /// Until when the read buffer stays, if the link was dialled.
+    keep_input_until: Option<Instant>,
     intake: Intake,
     /// When to retry after `Intake::Later`.
     retry_at: Option<Instant>,
@@ -81,6 +87,7 @@ impl LinkTask {
             io,
             wrote: 0,
             new_input,
+            keep_input_until: None,
             intake: Intake::Open,
             retry_at: None,
             write_retry_at: None,
@@ -187,9 +194,8 @@ impl LinkTask {
                 counters.bytes_read += read.bytes as u64;
             }
             Err(error) if would_block(&error) => {
-                if self.io.input().is_empty() {
-                    // Idle links keep no buffer, because there may be thousands.
-                    drop(std::mem::take(self.io.input()));
+                if transport.is_accepted() || self.keep_input_until.is_none() {
+                    self.release_input();
                 }
                 self.coalescing.handle_read(0);
                 return self.delayed_until.take().is_some();
@@ -197,6 +203,14 @@ impl LinkTask {
             Err(_) => (self.ended, self.write_failed) = (true, true),
         }
         true
+    }
+
+    /// Idle links keep no buffer, because there may be thousands.
+    fn release_input(&mut self) {
+        self.io.trim_input();
+        if self.io.input().is_empty() {
+            drop(std::mem::take(self.io.input()));
+        }
     }
 
     /// Reports the last write to the core, passes input unless `busy`, and gathers the next write.
@@ -211,16 +225,24 @@ impl LinkTask {
         if self.fault.is_some() {
             self.expire(now);
         }
+        self.keep_input_until.take_if(|until| *until <= now.mono);
         let takes = pass_input && !self.discards();
         if self.discards() {
             self.io.input().clear();
             (self.new_input, self.retry_at) = (false, None);
         } else if pass_input {
             (self.new_input, self.retry_at) = (false, None);
-            match self.io.handle_read(machine, now) {
+            if self.io.input().len() > MAX_READ {
+                self.keep_input_until = Some(now.mono.saturating_add(KEEP_INPUT));
+            }
+            match self.io.pass_input(machine, now) {
                 Ok(intake) => self.intake = intake,
                 // The core has queued a goodbye and an `Action::Close`.
                 Err(_) => (self.input_rejected, self.intake) = (true, Intake::Open),
+            }
+            if self.intake != Intake::Open || self.input_rejected {
+                // No read follows that could find the input paused.
+                self.io.trim_input();
             }
             if self.intake == Intake::Later {
                 // The core's next deadline may be unrelated to the budget.

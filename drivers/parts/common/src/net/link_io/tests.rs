@@ -3,9 +3,10 @@ use std::io::{self, ErrorKind, IoSlice};
 use super::*;
 use crate::net::transport::tests::{Pipe, ends, sessions};
 use crate::{StationParts, StationSettings};
+use bytes::Buf;
 use tidings::crypto::SecretKey;
 use tidings::tls::Session;
-use tidings::{LinkEvent, WallMs};
+use tidings::{Action, LinkError, LinkEvent, Misuse, Transmit, Turn, WallMs};
 
 fn second(n: u64) -> Now {
     Now::new(Instant::from_millis(n * 1000), WallMs::new(0))
@@ -182,5 +183,78 @@ fn only_a_link_whose_peer_is_silent_is_reset() {
         assert!(link.is_over(&mut transport, second(2)));
         let is_silent = matches!(reason, LivenessLost | HandshakeTimeout);
         assert_eq!(transport.socket().is_abandoned, is_silent, "{reason:?}");
+    }
+}
+
+/// Takes all input but its last byte, which stands for the start of the next frame.
+struct Consumer(Intake);
+
+impl Machine for Consumer {
+    fn handle_input(
+        &mut self,
+        _: Now,
+        _: LinkId,
+        input: &mut BytesMut,
+    ) -> Result<Intake, LinkError> {
+        input.advance(input.len().saturating_sub(1));
+        Ok(self.0)
+    }
+
+    fn handle_link(&mut self, _: Now, _: LinkEvent) -> Result<LinkId, Misuse> {
+        Err(Misuse::DeadHandle)
+    }
+
+    fn handle_written(&mut self, _: Now, _: LinkId, _: usize) {}
+
+    fn handle_timeout(&mut self, _: Now) -> Turn {
+        Turn::Done
+    }
+
+    fn close_link(&mut self, _: Now, _: LinkId, _: CloseReason) -> Result<(), Misuse> {
+        Ok(())
+    }
+
+    fn poll_action(&mut self) -> Option<Action> {
+        None
+    }
+
+    fn poll_transmit(&mut self, _: LinkId, _: &mut Vec<u8>) -> Option<Transmit> {
+        None
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        None
+    }
+}
+
+const LONG: usize = 1 << 20;
+
+/// A link whose machine has just taken a long frame.
+fn after_a_long_frame(intake: Intake) -> LinkTask {
+    let mut link = LinkTask::new(linked().2.io.link(), BytesMut::zeroed(LONG));
+    link.exchange(&mut Consumer(intake), second(1), false);
+    link
+}
+
+#[test]
+fn only_a_dialled_link_keeps_a_large_buffer_while_input_pauses_and_only_for_a_second() {
+    let limiter = crate::ConnectionLimiter::new(crate::ConnectionLimits::default(), 1);
+    let permit = limiter.acquire([192, 0, 2, 1].into(), false, Instant::ORIGIN);
+    for (permit, keeps) in [(None, true), (Some(permit.unwrap()), false)] {
+        let mut link = after_a_long_frame(Intake::Open);
+        let mut transport = Transport::new(Unsignalled { writable: true }, None, permit);
+        for (now, keeps) in [(second(1), keeps), (second(2), false)] {
+            link.exchange(&mut Consumer(Intake::Open), now, false);
+            assert!(!link.read(&mut transport, &mut IoCounters::default()));
+            assert_eq!(link.io.memory() >= LONG, keeps);
+        }
+    }
+}
+
+#[test]
+fn a_link_that_the_core_pauses_keeps_no_large_buffer() {
+    assert!(after_a_long_frame(Intake::Open).io.memory() >= LONG);
+    for intake in [Intake::Paused, Intake::Later] {
+        assert!(after_a_long_frame(intake).io.memory() < MAX_READ);
     }
 }
