@@ -12,8 +12,8 @@
 use crate::wire::{DEFAULT_MAX_FRAME, Frame, Identity, Proof, Run};
 use crate::{LinkError, LinkId};
 
-/// Larger buffers are freed after their run. Each page of a new one costs a fault, so this is enough
-/// for the longest publication under the default limit.
+/// Larger buffers are freed after their run. Each page of a new one costs a fault, so this is
+/// enough for the longest publication under the default limit.
 const RETAINED_BYTES: usize = 2 * DEFAULT_MAX_FRAME as usize;
 
 /// A run and the position in it.

@@ -1,9 +1,9 @@
 //! Spares the thread a wake-up for each call that sets a short timer.
 //!
-//! Each `send` sets the timer of its stall warning, and its answer cancels that timer. If the thread
-//! then slept until its next real deadline, the next `send` would have to wake it again. So after two
-//! such calls in a row, the thread sleeps no longer than the second has asked for. A lone call leaves
-//! no alarm, which would only cost a further wake-up.
+//! Each `send` sets the timer of its stall warning, and its answer cancels that timer. If the
+//! thread then slept until its next real deadline, the next `send` would have to wake it again. So
+//! after two such calls in a row, the thread sleeps no longer than the second has asked for. A lone
+//! call leaves no alarm, which would only cost a further wake-up.
 
 use tidings::Instant;
 
